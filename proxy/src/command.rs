@@ -23,7 +23,6 @@ mod stmt_reset;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::{AdminError, ProtocolError};
 use wire::command::ClientCommand;
-use wire::reply::OkPacket;
 
 impl Session {
     /// Executes one command. The response is queued but not flushed.
@@ -43,10 +42,7 @@ impl Session {
             ClientCommand::StmtExecute => execute::run(self, body).await,
             ClientCommand::Quit => Err(ExecError::Gone),
             ClientCommand::InitDb => init_db::run(self, body),
-            ClientCommand::Ping => {
-                self.put_ok(OkPacket::default(), 0);
-                Ok(Outcome::nothing())
-            }
+            ClientCommand::Ping => Ok(self.ok(0)),
             ClientCommand::StmtBulkExecute => bulk_execute::run(self, body).await,
             ClientCommand::StmtPrepare => prepare::run(self, body).await,
             ClientCommand::StmtSendLongData => Ok(send_long_data::run(self, body)),

@@ -88,21 +88,12 @@ impl<'s> DdlExecutor<'s> {
     }
 }
 
-/// Sends the OK packet, and stores the notes and warnings for SHOW WARNINGS.
+/// Responds with the OK packet, and stores the notes and warnings for SHOW WARNINGS.
 fn send_ok(s: &mut Session, ok: OkPacket, mut notes: Diagnostics, run: Run<'_>) -> Outcome {
     if s.client.settings.all.get("sql_notes") == Some("0") {
         notes.forget_notes();
     }
-    let outcome = Outcome {
-        row_count: Some(ok.affected_rows as i64),
-        ..Outcome::nothing()
-    };
-    let warnings = notes.count() as u16;
-    s.put_ok(OkPacket { warnings, ..ok }, run.more);
-    Outcome {
-        conditions: notes.into(),
-        ..outcome
-    }
+    s.ok_with_notes(ok, notes, run.more)
 }
 
 impl DdlExecutor<'_> {

@@ -23,6 +23,7 @@ use crate::worker::Worker;
 use catalog::{Catalog, ShardId};
 use router::bind::args::ParamRef;
 use router::parse::statement_flags::StoredCalls;
+use router::parse::tokens::is_word;
 use router::plan::select::strategy::PlanChoice;
 use router::{QueryPlan, RouteContext, SessionFacts};
 use sql::Lexed;
@@ -49,6 +50,35 @@ pub(crate) struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
+    /// Creates the execution of a command's only statement, without parameters.
+    pub(crate) fn new(
+        text: &'a [u8],
+        lexed: &'a Lexed,
+        plan: &'a CachedPlan,
+        catalog: &'a Arc<Catalog>,
+    ) -> Self {
+        Self {
+            text,
+            lexed,
+            bound: None,
+            more: 0,
+            sink: &sink::client::ClientSink,
+            plan,
+            catalog,
+        }
+    }
+
+    /// Returns the same execution with other parameters.
+    pub(crate) fn with_bound(self, bound: Option<&'a BoundStatement<'a>>) -> Self {
+        Self { bound, ..self }
+    }
+
+    /// Returns true if the statement contains a keyword.
+    pub(crate) fn has_word(&self, word: &[u8]) -> bool {
+        let mut tokens = self.lexed.tokens.iter();
+        tokens.any(|token| is_word(self.text, *token, word))
+    }
+
     /// Returns the same execution with another destination for its rows.
     pub(crate) fn with_sink(self, sink: &'a dyn RowSink) -> Self {
         Self { sink, ..self }
@@ -176,32 +206,6 @@ fn new_plan(
     };
     let ctx = client.plan_context(worker, catalog);
     CachedPlan::make((ctx, calls), worker.text_keys.clone(), &moving, text, lexed)
-}
-
-/// Plans a statement again after the catalog or the session settings have changed.
-pub(crate) fn replan(
-    worker: &Worker,
-    client: &ClientState,
-    catalog: &Catalog,
-    text: &[u8],
-    lexed: &Lexed,
-) -> (Rc<CachedPlan>, Lexed) {
-    let mut lexed = lexed.clone();
-    if !lexed.matches_name_case(catalog.lower_case_names) {
-        // The statement will be refused. Bypass the cache, which may have a plan for the same text under the
-        // current name case setting.
-        let plan = new_plan(
-            worker,
-            client,
-            catalog,
-            (text, &lexed),
-            StoredCalls::Unknown,
-        );
-        return (plan, lexed);
-    }
-    let settings = lexed.key.iter().rposition(|b| *b == 0xff);
-    lexed.key.truncate(settings.unwrap_or(0));
-    (plan(worker, client, catalog, text, &mut lexed), lexed)
 }
 
 /// Picks a shard for work that any shard can do. Prefers one that the session already uses, otherwise chooses

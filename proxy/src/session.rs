@@ -48,9 +48,12 @@ use crate::users::LoginUser;
 use crate::worker::Worker;
 use catalog::ShardId;
 use catalog::user::VIRTUAL_DATABASE;
+use diagnostics::Diagnostics;
 use errors::NameError;
+use router::Refusal;
 use shard::account::AccountId;
-use shard::{ConnClass, ReplySlot};
+use shard::{ConnClass, Lease, ReplySlot, ShardError};
+use sql::Lexed;
 use stats::trace::TraceContext;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -58,7 +61,7 @@ use wire::caps::*;
 use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
 
-pub(crate) use exec_error::{ExecError, ExecResult, err_packet, packet_of};
+pub(crate) use exec_error::{ExecError, ExecResult, err_packet, packet_of, shard_error};
 pub(crate) use outcome::Outcome;
 
 /// The result of a successful login.
@@ -156,6 +159,32 @@ impl Session {
         cancellable(&self.worker, &self.io, &self.client.info, work)
     }
 
+    /// Tokenizes a text under the session's settings.
+    pub(crate) fn lex(&self, text: &[u8]) -> Result<Lexed, Refusal> {
+        let flavor = self.worker.flavor.get();
+        Lexed::new(text, self.client.settings.mode, flavor).map_err(Refusal::syntax)
+    }
+
+    /// See [`Branches::acquire_to_read`].
+    pub(crate) async fn acquire_to_read(
+        &mut self,
+        shard: ShardId,
+        user_variables: bool,
+    ) -> Result<&mut branch::Branch, ExecError> {
+        self.branches
+            .acquire_to_read(&self.worker, &self.client, shard, user_variables)
+            .await
+    }
+
+    /// Leases a separate connection with the session's account, variables and database.
+    pub(crate) async fn lease_aside(&self, shard: ShardId) -> Result<Lease, ShardError> {
+        let settings = &self.client.settings.all;
+        let database = self.client.database.on_servers();
+        self.worker
+            .lease(shard, self.client.class, settings, database)
+            .await
+    }
+
     /// Sets the current database.
     pub(crate) fn use_database(&mut self, name: &str) -> Result<(), ExecError> {
         let is_virtual =
@@ -176,7 +205,7 @@ impl Session {
         self.publish();
     }
 
-    /// Checks after a failed cross-shard statement whether any shard has ended its branch of the transaction.
+    /// Checks after a failed statement whether any shard has ended its branch of the transaction.
     pub(crate) async fn check_after_error(&mut self, shards: &[ShardId]) {
         let autocommit = self.client.settings.autocommit;
         self.branches
@@ -204,14 +233,32 @@ impl Session {
         set.fold(0, |all, (_, flag)| all | flag)
     }
 
-    /// Queues an OK packet with the session's status.
-    pub(crate) fn put_ok(&mut self, ok: OkPacket, more: u16) {
-        let status = self.status() | more;
-        self.io.put_ok(&OkPacket { status, ..ok });
+    /// Returns the outcome of a local statement that changed no rows, opened no table and raised no warnings.
+    pub(crate) fn ok(&self, more: u16) -> Outcome {
+        self.ok_with(OkPacket::default(), more)
     }
 
-    /// Queues an OK packet that reports the current database to clients with session tracking.
-    pub(crate) fn put_ok_with_database(&mut self, more: u16) {
+    /// Returns the outcome that responds with `ok` and the session's status.
+    pub(crate) fn ok_with(&self, mut ok: OkPacket, more: u16) -> Outcome {
+        ok.status = self.status() | more;
+        Outcome {
+            row_count: Some(ok.affected_rows as i64),
+            ok: Some(Box::new(ok)),
+            ..Outcome::quiet()
+        }
+    }
+
+    /// Like [`Self::ok_with`], for a statement that has raised these notes and warnings.
+    pub(crate) fn ok_with_notes(&self, mut ok: OkPacket, notes: Diagnostics, more: u16) -> Outcome {
+        ok.warnings = notes.count() as u16;
+        Outcome {
+            conditions: notes.into(),
+            ..self.ok_with(ok, more)
+        }
+    }
+
+    /// Like [`Self::ok`], but reports the current database to clients with session tracking.
+    pub(crate) fn ok_with_database(&self, more: u16) -> Outcome {
         let mut ok = OkPacket::default();
         if self.io.capabilities & CLIENT_SESSION_TRACK != 0
             && let Some(db) = self.client.database.name()
@@ -219,7 +266,7 @@ impl Session {
             let changes = [StateEntry::Database(db.as_bytes()), StateEntry::Changed];
             ok.session_state = self.client.settings.tracking.report(changes);
         }
-        self.put_ok(ok, more);
+        self.ok_with(ok, more)
     }
 
     /// Publishes the session's transaction state and pins to the registry, if there are or were any.

@@ -28,8 +28,12 @@ pub(crate) mod variables;
 pub(crate) mod virtual_tables;
 
 use crate::exec::Run;
+use crate::exec::backend::leased::{TextResult, decode_lossy};
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{Outcome, Session};
+use crate::session::outcome::Conditions;
+use crate::session::{ExecError, Outcome, Session};
+use catalog::ShardId;
+use errors::ReadError;
 use wire::resultset::ResultSet;
 
 /// Sends a result set that the proxy has built.
@@ -45,6 +49,29 @@ pub(crate) fn send_result(
         row_count: Some(-1),
         ..Outcome::quiet()
     }
+}
+
+/// Sends a result set that was built from the listings of these shards.
+fn send_listing(
+    s: &mut Session,
+    set: &ResultSet<impl AsRef<[u8]>>,
+    shards: &[ShardId],
+    run: Run<'_>,
+) -> Outcome {
+    Outcome {
+        conditions: Conditions::Cleared,
+        shards: shards.into(),
+        ..send_result(s, set, run)
+    }
+}
+
+/// Converts the values of a listing to strings; fails if one is not UTF-8.
+fn decode_listing((columns, rows): TextResult) -> Result<ResultSet, ExecError> {
+    let mut values = rows.iter().flatten().flatten();
+    if values.any(|value| str::from_utf8(value).is_err()) {
+        return Err(ReadError::ListingNotUtf8.into());
+    }
+    Ok(decode_lossy((columns, rows)))
 }
 
 /// Sends a result set that may be incomplete, with warnings that say what is missing.

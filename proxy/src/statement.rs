@@ -16,10 +16,9 @@ use crate::exec::dispatch::admission::run_admitted;
 use crate::exec::dispatch::statement;
 use crate::exec::transaction::{control, lock_tables};
 use crate::exec::{Run, set};
-use crate::session::{ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Session};
 use crate::{ddl, show};
 use router::{Local, Plan};
-use wire::reply::OkPacket;
 
 /// Checks privileges and traffic rules, then executes a planned statement.
 pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
@@ -58,26 +57,20 @@ async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
 
 async fn flush(s: &mut Session, run: Run<'_>) -> ExecResult {
     control::commit_all(s).await?;
-    let words = run.lexed.tokens.iter().map(|t| &run.text[t.range()]);
-    let has = |word: &[u8]| words.clone().any(|w| w.eq_ignore_ascii_case(word));
-    if has(b"BINARY") {
+    if run.has_word(b"BINARY") {
         let why = "no binary log was rotated, because each shard has its own; connect to the shard directly";
         return Ok(s.skip_with_warning(why, run.more));
     }
-    if has(b"STATUS") {
+    if run.has_word(b"STATUS") {
         show::server_status::reset_counters(s).await?;
     }
-    s.put_ok(OkPacket::default(), run.more);
-    Ok(Outcome::nothing())
+    Ok(s.ok(run.more))
 }
 
 /// Executes a statement that the proxy handles itself.
 async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
     match local {
-        Local::Comment => {
-            s.put_ok(OkPacket::default(), run.more);
-            Ok(Outcome::nothing())
-        }
+        Local::Comment => Ok(s.ok(run.more)),
         Local::Flush => flush(s, run).await,
         Local::Transaction(t) => control::run(s, t, run).await,
         Local::Set(list) => set::run(s, list, run).await,
@@ -86,8 +79,7 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
         Local::ExplainOnShard(at) => explain::run(s, *at, run).await,
         Local::Use(database) => {
             s.use_database(database)?;
-            s.put_ok_with_database(run.more);
-            Ok(Outcome::nothing())
+            Ok(s.ok_with_database(run.more))
         }
         Local::Kill { query, target } => kill::run(s, target, *query, run).await,
         Local::AccountTables(_) | Local::VirtualTables(_) | Local::ServerTables(_) => {

@@ -348,11 +348,8 @@ impl Worker {
         if let Some(known) = self.pads.borrow().get(collation) {
             return Ok(known.clone());
         }
-        let pool = self.ready_pool(shard).await?;
-        let mut lease = pool.lease(Default::default(), &self.fresh, None).await?;
-        let conn = lease.conn()?;
-        conn.plan_session(&self.fresh, None);
-        let pad = conn.pad_of(collation).await?;
+        let mut lease = self.own_lease(shard).await?;
+        let pad = lease.conn()?.pad_of(collation).await?;
         self.pads
             .borrow_mut()
             .insert(collation.to_string(), pad.clone());

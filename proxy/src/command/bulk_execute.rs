@@ -1,6 +1,6 @@
 //! COM_STMT_BULK_EXECUTE: executes a prepared statement for many parameter rows, atomically.
 
-use super::execute::{current_plan, in_statement_database, param_refs, param_types, run_bound};
+use super::execute::{current_plan, in_statement_database, param_types, run_bound};
 use super::malformed::malformed_execute;
 use crate::cached_plan::CachedPlan;
 use crate::exec;
@@ -9,24 +9,21 @@ use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::backend::leased;
 use crate::exec::backend::request::{Bulk, Request};
 use crate::exec::session_state::prepare_context;
-use crate::exec::sink::client::ClientSink;
-use crate::exec::transaction::control;
+use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::add_info;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use catalog::{Catalog, ShardId};
+use catalog::ShardId;
 use errors::PrepareError;
 use router::{Access, Plan, Target};
 use smallvec::SmallVec;
 use sql::Statement;
 use std::rc::Rc;
-use std::sync::Arc;
 use txn::undo::policy::is_set_up_ahead;
 use wire::Reader;
 use wire::command::bulk_execute::{BulkError, BulkExecute, next_row};
-use wire::command::execute::{ParamList, locate_params};
 use wire::reply::OkPacket;
 
 /// Savepoint that makes the command atomic inside a client's transaction.
@@ -46,7 +43,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
 async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
     let bulk = BulkExecute::decode(body, statement.params).map_err(malformed_execute)?;
     let types = param_types(statement, bulk.types)?;
-    in_statement_database(s, statement, async |s, plan, catalog| {
+    in_statement_database(s, statement, async |s, run| {
+        let Run { plan, catalog, .. } = run;
         s.branches.note_epoch(catalog.epoch);
         let is_open = match &plan.resharding {
             Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, plan)?,
@@ -60,7 +58,7 @@ async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> E
         match fixed_write_shard(plan)
             .filter(|shard| is_open && stays_whole && catalog.is_native(*shard))
         {
-            Some(shard) => on_one_shard(s, shard, statement, plan, catalog, types, bulk.rows).await,
+            Some(shard) => on_one_shard(s, shard, statement, types, bulk.rows, run).await,
             None => row_by_row(s, statement, plan, &types, bulk.rows).await,
         }
     })
@@ -92,22 +90,12 @@ async fn on_one_shard(
     s: &mut Session,
     shard: ShardId,
     statement: &ClientStatement,
-    plan: &CachedPlan,
-    catalog: &Arc<Catalog>,
     types: Vec<u8>,
     rows: &[u8],
+    run: Run<'_>,
 ) -> ExecResult {
-    s.client.authorize(catalog, &plan.privileges)?;
-    exec::dispatch::admission::check_safe_update(&s.worker, &plan.changes)?;
-    let run = Run {
-        text: &statement.text,
-        lexed: &statement.lexed,
-        bound: None,
-        more: 0,
-        sink: &ClientSink,
-        plan,
-        catalog,
-    };
+    s.client.authorize(run.catalog, &run.plan.privileges)?;
+    exec::dispatch::admission::check_safe_update(&s.worker, &run.plan.changes)?;
     exec::dispatch::admission::admit(s, run)?;
     let _using = run.track_catalog_use(s);
     let request = Request::Bulk(Rc::new(Bulk {
@@ -116,10 +104,13 @@ async fn on_one_shard(
         types,
         rows: rows.to_vec(),
     }));
-    s.client.statement.write_set.replace(plan.changes.clone());
-    let done = leased::write(s, shard, (&request, Default::default()), run).await;
+    s.client
+        .statement
+        .write_set
+        .replace(run.plan.changes.clone());
+    let done = leased::write(s, shard, &request, run).await;
     s.client.statement.write_set.replace(Default::default());
-    Ok(done?.0)
+    done
 }
 
 /// Totals over all executions of the command.
@@ -155,28 +146,9 @@ async fn row_by_row(
     if statement.columns > 0 {
         return Err(PrepareError::CrossShardBulk.into());
     }
-    let owns_transaction = !s.branches.in_transaction() && s.client.settings.autocommit;
-    if owns_transaction {
-        s.branches.transaction.open_explicitly()
-    } else {
-        control::savepoint(s, SAVEPOINT).await?
-    }
-    let done = execute_rows(s, statement, types, rows).await;
-    let ended = match (owns_transaction, &done) {
-        (_, Err(ExecError::Gone)) => Ok(()),
-        (true, Ok(_)) => control::commit_all(s).await,
-        (true, Err(_)) => {
-            s.branches.rollback_all().await;
-            Ok(())
-        }
-        (false, Ok(_)) => control::forget_savepoint(s, SAVEPOINT).await,
-        // A savepoint no longer exists if the whole transaction was rolled back.
-        (false, Err(_)) if !s.branches.in_transaction() => Ok(()),
-        (false, Err(_)) => control::rollback_to_savepoint(s, SAVEPOINT).await,
-    };
-    let sum = done?;
-    ended?;
-    Ok(send_totals(s, sum, plan))
+    let rows = async |s: &mut Session| execute_rows(s, statement, types, rows).await;
+    let sum = run_atomically(s, SAVEPOINT, rows).await?;
+    Ok(respond(s, sum, plan))
 }
 
 async fn execute_rows(
@@ -192,55 +164,23 @@ async fn execute_rows(
             BulkError::Malformed(m) => malformed_execute(m),
         })?;
         let Some(row) = row else { return Ok(sum) };
-        // The client gets a single response for all rows.
-        let mark = s.io.mark();
         // The table may have been resharded since the previous row.
         let catalog = s.worker.catalog();
         let plan = current_plan(s, statement, &catalog);
-        let done = execute_row(s, statement, &plan, &catalog, row).await;
+        let (nulls, types, values) = row.into_parts();
+        let bound = BoundStatement::new(statement.text.clone(), &nulls, types, &values, Vec::new());
+        let mut bound = bound.map_err(malformed_execute)?;
+        bound.key = statement_key(s, &statement.text, statement.database.on_servers());
+        let run = Run::new(&statement.text, &statement.lexed, &plan, &catalog);
+        let done = run_bound(s, run, &bound).await;
         let done = s.branches.finish_statement(done).await;
-        let ok = OkPacket::decode(s.io.payload_after(mark), true);
-        s.io.rewind(mark);
-        sum.add(done?.into_result()?, ok.map_err(malformed_execute)?);
+        sum.add(done?.into_result()?);
     }
 }
 
-async fn execute_row(
-    s: &mut Session,
-    statement: &ClientStatement,
-    plan: &CachedPlan,
-    catalog: &Arc<Catalog>,
-    row: ParamList,
-) -> ExecResult {
-    let (nulls, types, values) = row.into_parts();
-    let params = locate_params(&nulls, &types, &values, |_| false);
-    let params = params.map_err(malformed_execute)?;
-    let bound = BoundStatement {
-        statement,
-        refs: param_refs(&params, &values)?,
-        params,
-        nulls: &nulls,
-        values: &values,
-        types,
-        long: Vec::new(),
-        flags: 0,
-        has_declined_cursor: false,
-        key: statement_key(s, &statement.text, statement.database.on_servers()),
-    };
-    let run = Run {
-        text: &statement.text,
-        lexed: &statement.lexed,
-        bound: Some(&bound),
-        more: 0,
-        sink: &ClientSink,
-        plan,
-        catalog,
-    };
-    run_bound(s, run, &bound).await
-}
-
 impl BulkTotals {
-    fn add(&mut self, outcome: Outcome, ok: OkPacket) {
+    fn add(&mut self, outcome: Outcome) {
+        let ok = outcome.ok.unwrap_or_default();
         self.rows += 1;
         self.affected += ok.affected_rows;
         self.duplicates += u64::from(ok.affected_rows != 1);
@@ -263,7 +203,7 @@ impl BulkTotals {
     }
 }
 
-fn send_totals(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
+fn respond(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
     let info = if matches!(plan.statement, Statement::Insert(_)) && sum.rows > 1 {
         let (rows, duplicates, warnings) = (sum.rows, sum.duplicates, sum.warnings);
         format!("Records: {rows}  Duplicates: {duplicates}  Warnings: {warnings}").into_bytes()
@@ -277,13 +217,11 @@ fn send_totals(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
         info,
         ..Default::default()
     };
-    s.put_ok(ok, 0);
     Outcome {
         path: Path::MultiShard,
-        row_count: Some(sum.affected as i64),
         insert_id: sum.generated_id,
         conditions: sum.diagnostics.into(),
         shards: sum.shards,
-        ..Outcome::quiet()
+        ..s.ok_with(ok, 0)
     }
 }

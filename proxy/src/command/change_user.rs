@@ -7,7 +7,7 @@ use crate::registry::SessionInfo;
 use crate::session::access::SessionAccess;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
-use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
+use crate::session::{ExecError, ExecResult, Session, err_packet};
 use crate::users::LoginUser;
 use errors::{ClientError, LoginError};
 use shard::NetStream;
@@ -63,8 +63,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     if let Some(db) = &response.database {
         client.use_database(&s.worker, db)?;
     }
-    s.put_ok_with_database(0);
-    Ok(Outcome::quiet())
+    Ok(s.ok_with_database(0))
 }
 
 /// Authenticates the new user. The error is `None` if the client disconnected.

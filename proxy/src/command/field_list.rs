@@ -22,17 +22,14 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
         return Err(ClientError::no_such_table(&db, &table).into());
     }
     let shard = router::plan::shard_of_table(&catalog, &db, &table)?;
-    let branch = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, false)
-        .await?;
+    let branch = s.acquire_to_read(shard, false).await?;
     branch.conn()?.field_list(body).await?;
     let options = RelayOptions {
         expect: Expect::Columns,
         ..Default::default()
     };
     let end = leased::relay_on(s, shard, options).await?;
-    let outcome = leased::apply_response(s, shard, end, router::StatementFlags::default()).await?;
+    let outcome = leased::apply_response(s, shard, &end, router::StatementFlags::default()).await?;
     Ok(Outcome {
         row_count: Some(-1),
         ..outcome

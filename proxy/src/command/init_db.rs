@@ -1,6 +1,6 @@
 //! COM_INIT_DB.
 
-use crate::session::{ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Session};
 use errors::NameError;
 
 /// Sets the current database.
@@ -9,6 +9,5 @@ pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     s.client.counters.questions += 1;
     s.client.counters.count(&"change_db".into());
     s.use_database(name)?;
-    s.put_ok_with_database(0);
-    Ok(Outcome::nothing())
+    Ok(s.ok_with_database(0))
 }

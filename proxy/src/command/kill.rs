@@ -2,14 +2,12 @@
 
 use super::malformed::malformed;
 use crate::exec::system::kill::kill;
-use crate::session::{ExecResult, Outcome, Session};
-use wire::reply::OkPacket;
+use crate::session::{ExecResult, Session};
 
 /// Kills a session by its connection id.
 pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::Reader::new(body).u32("session");
     let id = id.map_err(|_| malformed())?;
     kill(s, u64::from(id), false).await?;
-    s.put_ok(OkPacket::default(), 0);
-    Ok(Outcome::nothing())
+    Ok(s.ok(0))
 }

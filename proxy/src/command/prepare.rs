@@ -5,11 +5,9 @@ use crate::command::execute::inline_params;
 use crate::exec;
 use crate::exec::Run;
 use crate::exec::dispatch::prepare_metadata;
-use crate::exec::sink::client::ClientSink;
 use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session};
-use router::Refusal;
 use router::bind::parameter_types::takes_values;
 use sql::Lexed;
 use std::cell::{Cell, RefCell};
@@ -21,10 +19,7 @@ use wire::command::prepare::Prepared;
 /// Prepares a statement.
 pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
     s.client.statements.forget_last();
-    let mut lexed = Lexed::default();
-    lexed
-        .read(text, s.client.settings.mode, s.worker.flavor.get())
-        .map_err(Refusal::syntax)?;
+    let mut lexed = s.lex(text)?;
     let now = s.worker.shared.registry.now_ms();
     s.client.info.begin("Prepare", text, now);
     s.client.statements.check_room(text, &lexed)?;
@@ -35,15 +30,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
             exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, (text, &lexed)).await?;
         (catalog, plan, lexed) = (replanned.catalog, replanned.plan, replanned.lexed);
     }
-    let run = Run {
-        text,
-        lexed: &lexed,
-        bound: None,
-        more: 0,
-        sink: &ClientSink,
-        plan: &plan,
-        catalog: &catalog,
-    };
+    let run = Run::new(text, &lexed, &plan, &catalog);
     if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {
         exec::session_state::temporary_tables::authorize_temporary(s, run, refused).await?;
     }

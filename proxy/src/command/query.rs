@@ -1,6 +1,5 @@
 //! COM_QUERY: a single statement, or several separated by semicolons.
 
-use crate::exec::sink::client::ClientSink;
 use crate::exec::{self, Run};
 use crate::session::client_io::OUT_BYTES_MAX;
 use crate::session::statement_end::Next;
@@ -54,10 +53,9 @@ async fn run_multi_statement(
         } else {
             SERVER_MORE_RESULTS_EXISTS
         };
-        let mut lexed = Lexed::default();
-        let done = match lexed.read(part, mode, s.worker.flavor.get()) {
-            Err(e) => Err(Refusal::syntax(e).into()),
-            Ok(()) => Box::pin(run_statement(s, part, &mut lexed, more)).await,
+        let done = match s.lex(part) {
+            Err(refusal) => Err(refusal.into()),
+            Ok(mut lexed) => Box::pin(run_statement(s, part, &mut lexed, more)).await,
         };
         next = s.end_statement(done).await?;
         if s.client.settings.mode != mode && !left.is_empty() {
@@ -81,10 +79,8 @@ async fn run_multi_statement(
 /// SERVER_MORE_RESULTS_EXISTS.
 fn split_remaining(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usize>> {
     let rest = text.get(from..).unwrap_or_default();
-    let mut lexed = Lexed::default();
-    let read = lexed.read(rest, s.client.settings.mode, s.worker.flavor.get());
-    let mut ranges = match read {
-        Ok(()) => sql::split::statements(rest, &lexed.tokens),
+    let mut ranges = match s.lex(rest) {
+        Ok(lexed) => sql::split::statements(rest, &lexed.tokens),
         Err(_) => Vec::new(),
     };
     if ranges.is_empty() {
@@ -103,16 +99,8 @@ pub(super) async fn run_statement(
     s.begin_statement("Query", text);
     let catalog = s.worker.catalog();
     let plan = exec::plan(&s.worker, &s.client, &catalog, text, lexed);
-    let run = Run {
-        text,
-        lexed,
-        bound: None,
-        more,
-        sink: &ClientSink,
-        plan: &plan,
-        catalog: &catalog,
-    };
-    statement::run(s, run).await
+    let run = Run::new(text, lexed, &plan, &catalog);
+    statement::run(s, Run { more, ..run }).await
 }
 
 /// Returns true if no semicolon precedes the last token.

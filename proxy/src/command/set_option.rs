@@ -3,20 +3,20 @@
 use crate::session::{ExecResult, Outcome, Session};
 use errors::ProtocolError;
 use wire::command::set_option;
-use wire::reply::OkPacket;
 
 /// Sets the session's multi-statement option.
 pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let on = set_option::multi_statements(body);
     s.client.multi_statements = on.map_err(|_| ProtocolError::UnknownOption)?;
     let status = s.status();
-    if s.client.class.deprecate_eof {
-        s.put_ok(OkPacket::default(), 0)
+    let outcome = if s.client.class.deprecate_eof {
+        s.ok(0)
     } else {
-        s.io.put_with(|b| wire::reply::put_eof(b, 0, status))
-    }
+        s.io.put_with(|b| wire::reply::put_eof(b, 0, status));
+        Outcome::quiet()
+    };
     Ok(Outcome {
         row_count: Some(-1),
-        ..Outcome::quiet()
+        ..outcome
     })
 }

@@ -2,8 +2,7 @@
 
 use super::malformed::malformed_execute;
 use crate::exec::backend::cursor::close_cursor;
-use crate::session::{ExecResult, Outcome, Session};
-use wire::reply::OkPacket;
+use crate::session::{ExecResult, Session};
 
 /// Discards a statement's long data and closes its cursor.
 pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
@@ -11,6 +10,5 @@ pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let statement = s.client.statements.get(id, "mysqld_stmt_reset")?;
     s.client.statements.long.forget(statement.id);
     close_cursor(s, &statement);
-    s.put_ok(OkPacket::default(), 0);
-    Ok(Outcome::nothing())
+    Ok(s.ok(0))
 }

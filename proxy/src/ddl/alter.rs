@@ -12,7 +12,6 @@ mod unique_keys;
 pub(crate) mod validation;
 
 use super::job::catalog_refresh::child_tables;
-use super::job::epoch_barrier::WARNING_CODE;
 use super::job::progress::ActiveJob;
 use super::table::create::TargetPlacement;
 use super::{DdlExecutor, table_exists_error};
@@ -192,7 +191,7 @@ impl DdlExecutor<'_> {
         } else if let Some(why) = plan.blocks_because {
             let table = entry.name.to_string();
             let warning = DdlError::AlterWasBlocking { table, why };
-            self.notes.warn(WARNING_CODE, warning.to_string());
+            self.notes.add_warning(warning.to_string());
         }
         done
     }

@@ -6,12 +6,12 @@ use super::lock::{ddl_lock, lock_tables};
 use super::stored_object::routine;
 use super::table::{create_select, create_select_session, maintenance, temporary};
 use super::{DdlExecutor, send_ok};
-use crate::exec;
 use crate::exec::backend::leased;
+use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::control;
 use crate::exec::{Run, default_shard};
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId, Table};
 use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
@@ -23,7 +23,6 @@ use sql::ddl::{CreateTable, Ddl};
 use sql::shard_by::PartitionAction;
 use sql::splice::Splices;
 use tokio::time::Instant;
-use wire::reply::OkPacket;
 
 /// Runs a DDL statement once no other session is running DDL on its objects.
 pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
@@ -49,17 +48,11 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
         && let Some(conflict) = s.client.ddl.conflict.take()
     {
         Box::pin(ddl_lock::wait(s, &conflict, deadline)).await?;
-        let catalog = s.worker.catalog();
-        let (plan, lexed) = exec::replan(&s.worker, &s.client, &catalog, run.text, run.lexed);
-        s.client.authorize(&catalog, &plan.privileges)?;
-        let Plan::Ddl(planned) = &plan.plan else {
+        let replanned = PlannedText::again(s, run.text, run.lexed);
+        let retry = replanned.in_place_of(run);
+        s.client.authorize(retry.catalog, &retry.plan.privileges)?;
+        let Plan::Ddl(planned) = &retry.plan.plan else {
             return done;
-        };
-        let retry = Run {
-            lexed: &lexed,
-            plan: &plan,
-            catalog: &catalog,
-            ..run
         };
         s.client.ddl.reset();
         done = Box::pin(run_attempt(s, &planned.ddl, retry)).await;
@@ -81,8 +74,8 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
 /// Makes one attempt. If the statement must be retried, the reason is left in the session's DDL state.
 async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     check_sources(s, ddl, run)?;
-    if let Some(done) = temporary::run(s, ddl, run).await {
-        return done;
+    if let Some(done) = temporary::run(s, ddl, run).await? {
+        return Ok(done);
     }
     // The statement may have been admitted on the assumption that it targets temporary tables.
     s.client.authorize(run.catalog, &run.plan.privileges)?;
@@ -92,13 +85,10 @@ async fn run_attempt(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
     check_syntax(s, ddl, run).await?;
     let origin = ownership::origin(s, ddl, run, is_repeatable(ddl, run));
     s.client.ddl.origin = Some(Box::new(origin));
-    let mut tokens = run.lexed.tokens.iter();
-    s.client.ddl.has_nowait =
-        tokens.any(|token| router::parse::tokens::is_word(run.text, *token, b"NOWAIT"));
+    s.client.ddl.has_nowait = run.has_word(b"NOWAIT");
     s.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
     if s.branches.locked().next().is_some() && lock_tables::check_under_locks(s, ddl, run)? {
-        s.put_ok(OkPacket::default(), run.more);
-        return Ok(Outcome::nothing());
+        return Ok(s.ok(run.more));
     }
     if let Some(done) = run_special(s, ddl, run).await {
         return done;

@@ -1,7 +1,6 @@
 //! ADD, DROP, TRUNCATE and REORGANIZE PARTITION, and SET INTERVAL, for tables with a range or list rule.
 
 use super::DdlExecutor;
-use super::job::epoch_barrier::WARNING_CODE;
 use super::job::partitions::PartitionOutcome;
 use super::table::create::invalid_rule;
 use crate::exec::Run;
@@ -174,7 +173,7 @@ impl DdlExecutor<'_> {
                     "The rows of {table} were deleted, but the partitions remain, because {other} in the \
                      same table group still uses them; run the statement for that table too"
                 );
-                self.notes.warn(WARNING_CODE, text);
+                self.notes.add_warning(text);
                 Ok(())
             }
             PartitionOutcome::InUse(other) => Err(PartitionOutcome::in_use_error(table, &other)),
@@ -210,7 +209,7 @@ impl DdlExecutor<'_> {
             .await?;
         let text = "Rows must move between shards, so the new partitions take effect at the cutover of a \
                     resharding job; follow it with SHOW RESHARD JOBS";
-        self.notes.warn(WARNING_CODE, text.to_string());
+        self.notes.add_warning(text.to_string());
         Ok(())
     }
 

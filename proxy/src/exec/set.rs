@@ -31,8 +31,7 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
     });
     if proxy_variables::sets_proxy_variable(list) {
         proxy_variables::run(s, list, run)?;
-        s.put_ok(OkPacket::default(), run.more);
-        return Ok(Outcome::nothing());
+        return Ok(s.ok(run.more));
     }
     if enables_profiling(list, run) {
         let why =
@@ -69,10 +68,9 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         session_state: session_tracking::report(s, list, run).await?,
         ..Default::default()
     };
-    s.put_ok(ok, run.more);
     Ok(Outcome {
         conditions,
-        ..Outcome::nothing()
+        ..s.ok_with(ok, run.more)
     })
 }
 

@@ -15,8 +15,7 @@ pub(crate) type Flush<'a> = Pin<Box<dyn Future<Output = std::io::Result<()>> + '
 /// client.
 ///
 /// A sink that fails keeps the error for its owner and reports [`Self::has_enough`], so that the operator
-/// leaves its connections usable. A shard's error is relayed only to the client; the owner of any other sink
-/// finds it in the outcome.
+/// leaves its connections usable. A final OK or ERR packet goes to no sink; it is in the outcome.
 pub(crate) trait RowSink {
     /// Returns true if the responses of shards can be relayed to the client undecoded, bypassing the sink.
     fn is_client(&self) -> bool {

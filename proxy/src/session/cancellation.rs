@@ -8,7 +8,6 @@ use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
 use errors::SessionError;
 use pin_project_lite::pin_project;
-use shard::net::Peek;
 use shard::{Lease, Login};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -142,13 +141,8 @@ fn poll_cancelled(
     if info.is_cleaning_up() {
         return Poll::Pending;
     }
-    while cancel_on != CancelOn::Kill && io.stream.poll_event(cx).is_ready() {
-        match io.stream.peek() {
-            Some(Peek::Closed) => return Poll::Ready(()),
-            // The client has sent its next command early.
-            Some(Peek::Bytes) => break,
-            None => {}
-        }
+    if cancel_on != CancelOn::Kill && io.is_closed(cx) {
+        return Poll::Ready(());
     }
     info.register(cx.waker());
     match info.kill_state() {

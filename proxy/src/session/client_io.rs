@@ -4,11 +4,12 @@ use crate::buffers::{BufferShare, UNCOUNTED_BYTES};
 use crate::users::LoginUser;
 use errors::ProtocolError;
 use shard::NetStream;
+use shard::net::Peek;
 use shard::read_buffer::with_scratch;
 use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 use wire::cached_columns::{ColumnsFilter, SentColumns};
 use wire::caps::{CLIENT_COMPRESS, CLIENT_DEPRECATE_EOF, MARIADB_CLIENT_CACHE_METADATA};
@@ -154,6 +155,19 @@ impl ClientIo {
         !self.inbuf.is_empty()
     }
 
+    /// Returns true if the client has disconnected. Otherwise a disconnect wakes the task.
+    pub(crate) fn is_closed(&self, cx: &mut Context<'_>) -> bool {
+        while self.stream.poll_event(cx).is_ready() {
+            match self.stream.peek() {
+                Some(Peek::Closed) => return true,
+                // The client has sent its next command early.
+                Some(Peek::Bytes) => break,
+                None => {}
+            }
+        }
+        false
+    }
+
     /// Frees large buffers while the session is idle.
     pub(crate) fn shrink(&mut self) {
         for buf in [&mut self.inbuf, &mut self.out, &mut self.framed] {
@@ -201,11 +215,7 @@ impl ClientIo {
                     self.consume(consumed, seq);
                     return Poll::Ready(Ok(()));
                 }
-                Ok(NextPayload::Need(_)) => match self.poll_fill(cx) {
-                    Poll::Ready(Ok(())) => {}
-                    Poll::Ready(Err(e)) => return Poll::Ready(Err(e)),
-                    Poll::Pending => return Poll::Pending,
-                },
+                Ok(NextPayload::Need(_)) => ready!(self.poll_fill(cx))?,
             }
         }
     }
@@ -242,10 +252,8 @@ impl ClientIo {
             }
             Poll::Ready(Ok(()))
         });
-        match read {
-            Poll::Ready(Ok(())) => Poll::Ready(self.unpack_frame().map(drop)),
-            other => other,
-        }
+        ready!(read)?;
+        Poll::Ready(self.unpack_frame().map(drop))
     }
 
     /// Decompresses the next frame, if it has arrived completely.
@@ -302,24 +310,10 @@ impl ClientIo {
         (self.out.len(), self.seq)
     }
 
-    /// Returns the payload of the single packet queued after a mark.
-    pub(crate) fn payload_after(&self, (len, _): OutputMark) -> &[u8] {
-        self.out.get(len + wire::HEADER_LEN..).unwrap_or_default()
-    }
-
     /// Discards everything queued after a mark.
     pub(crate) fn rewind(&mut self, (len, seq): OutputMark) {
         self.out.truncate(len);
         self.seq = seq;
-    }
-
-    /// Returns the mark before `err`, if that is the last packet in the queue.
-    pub(crate) fn mark_before(&self, err: &ErrPacket) -> Option<OutputMark> {
-        let mut payload = Vec::new();
-        err.encode(&mut payload);
-        let before = self.out.strip_suffix(&payload[..])?;
-        let start = before.len().checked_sub(wire::HEADER_LEN)?;
-        Some((start, self.seq.wrapping_sub(1)))
     }
 
     /// Queues bytes that are already framed as packets.

@@ -4,7 +4,7 @@ use catalog::ShardId;
 use errors::ClientError;
 use shard::{ServerConn, Settings, ShardError};
 use std::rc::Rc;
-use wire::reply::ErrPacket;
+use wire::reply::{ErrPacket, OkPacket};
 
 /// Maximum length of a read that is saved so that it can be rerun for its warnings.
 const RERUN_BYTES_MAX: usize = 64 * 1024;
@@ -106,6 +106,11 @@ impl Diagnostics {
             .push(("Warning".to_string(), code.to_string(), text));
     }
 
+    /// Adds a warning that has no server equivalent, as ER_UNKNOWN_ERROR.
+    pub(crate) fn add_warning(&mut self, text: String) {
+        self.warn("1105", text);
+    }
+
     /// Removes all notes, for sql_notes=0.
     pub(crate) fn forget_notes(&mut self) {
         self.conditions.retain(|c| c.0 != "Note");
@@ -126,4 +131,17 @@ pub(crate) async fn fetch(conn: &mut ServerConn) -> Result<Diagnostics, ShardErr
         conditions: conditions.map(|c| (c.level, c.code, c.message)).collect(),
         ..Default::default()
     })
+}
+
+/// Pairs the OK packet of the statement that just ran on `conn` with its warnings, if there are any.
+pub(crate) async fn with_warnings(
+    conn: &mut ServerConn,
+    ok: Option<OkPacket>,
+) -> Result<(OkPacket, Diagnostics), ShardError> {
+    let ok = ok.unwrap_or_default();
+    let warnings = match ok.warnings {
+        0 => Diagnostics::default(),
+        _ => fetch(conn).await?,
+    };
+    Ok((ok, warnings))
 }

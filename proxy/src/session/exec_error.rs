@@ -24,8 +24,28 @@ pub(crate) type ExecResult = Result<Outcome, ExecError>;
 
 pub(crate) use shard::{err_packet, packet_of};
 
+/// Returns the error with which a shard has ended the statement.
+pub(crate) fn shard_error(done: &ExecResult) -> Option<&ErrPacket> {
+    match done {
+        Ok(outcome) => outcome.error.as_deref(),
+        Err(ExecError::Server(err)) => Some(err),
+        Err(_) => None,
+    }
+}
+
+impl ExecError {
+    /// Returns the message, to report it as the cause of something else. Fails if the client is gone.
+    pub(crate) fn into_message(self) -> Result<String, ExecError> {
+        match self {
+            Self::Error(error) => Ok(error.to_string()),
+            Self::Server(err) => Ok(err.message),
+            Self::Gone => Err(Self::Gone),
+        }
+    }
+}
+
 impl Outcome {
-    /// Turns a shard's error into a failure, for a statement whose response did not go to the client.
+    /// Turns a shard's error into a failure.
     pub(crate) fn into_result(self) -> ExecResult {
         match self.error {
             Some(err) => Err(ExecError::Server(*err)),

@@ -1,7 +1,7 @@
 //! Handles a statement rejected by the global row lock check (`txn::undo`). The server rolls back only the
 //! statement and keeps the row lock, which the pending undo needs, so the whole transaction must roll back.
 
-use super::exec_error::{ExecError, err_packet};
+use super::exec_error::{ExecError, err_packet, shard_error};
 use super::outcome::{Conditions, Outcome};
 use errors::{ClientError, TransactionError};
 use txn::undo::is_killed_by_lock_check;
@@ -28,20 +28,14 @@ pub(crate) fn rewrite_error(err: &mut ErrPacket) {
 /// deadlock victim is killed at that moment.
 pub(super) fn met_broken_trigger(done: &Result<Outcome, ExecError>) -> bool {
     const PARSE_ERROR: u16 = 1064;
-    let err = match done {
-        Ok(outcome) => outcome.error.as_deref(),
-        Err(ExecError::Server(err)) => Some(err),
-        Err(_) => None,
-    };
     // The trigger is unknown if parsing ended before its name.
     let prefixes = ["Trigger '", "Unknown trigger "];
-    err.is_some_and(|err| {
+    shard_error(done).is_some_and(|err| {
         err.code == PARSE_ERROR && prefixes.iter().any(|p| err.message.starts_with(p))
     })
 }
 
-/// Returns true if the lock check rejected the statement. Rewrites the error if it has not been sent to the
-/// client yet.
+/// Returns true if the lock check rejected the statement. Rewrites the error unless it was relayed.
 pub(super) fn was_rejected(done: &mut Result<Outcome, ExecError>) -> bool {
     match done {
         Ok(outcome) => {

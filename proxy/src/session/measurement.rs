@@ -1,6 +1,7 @@
 //! Measures each statement of a session and records its statistics.
 
 use super::Session;
+use super::branches::DEADLOCK;
 use super::exec_error::{ExecError, ExecResult};
 use crate::audited_dml::AuditedDml;
 use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
@@ -15,8 +16,6 @@ use std::time::Instant;
 const INTERRUPTED: u16 = 1317;
 /// ER_CON_COUNT_ERROR.
 const NO_CONNECTION: u16 = 1040;
-/// ER_LOCK_DEADLOCK.
-const DEADLOCK: u16 = 1213;
 
 /// Returns the ids of a statement's shards with the response time of each, in microseconds. An error names
 /// no shards, so they are then taken from the requests.

@@ -3,7 +3,7 @@
 use super::diagnostics::Diagnostics;
 use catalog::ShardId;
 use smallvec::SmallVec;
-use wire::reply::ErrPacket;
+use wire::reply::{ErrPacket, OkPacket};
 
 /// The path on which a statement was executed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -58,7 +58,9 @@ pub(crate) struct Outcome {
     pub insert_id: Option<u64>,
     /// Conditions for SHOW WARNINGS.
     pub conditions: Conditions,
-    /// A shard's ERR packet that has already been relayed to the client.
+    /// The OK packet that the client gets when the statement ends.
+    pub ok: Option<Box<OkPacket>>,
+    /// A shard's ERR packet, which the client gets when the statement ends.
     pub error: Option<Box<ErrPacket>>,
     /// Size of the shards' responses, in bytes.
     pub bytes: usize,
@@ -66,19 +68,9 @@ pub(crate) struct Outcome {
     pub service_us: Option<u64>,
     /// The shards involved.
     pub shards: SmallVec<[ShardId; 2]>,
-    /// Close the session after the response.
-    pub release: bool,
 }
 
 impl Outcome {
-    /// Returns the outcome of a local statement that changed no rows, opened no table and raised no warnings.
-    pub(crate) fn nothing() -> Self {
-        Self {
-            row_count: Some(0),
-            ..Default::default()
-        }
-    }
-
     /// Adds the rows skipped by OFFSET to FOUND_ROWS(), unless they are already included. Their number is
     /// known only if at least one row followed them.
     pub(crate) fn count_skipped(&mut self, offset: u64) {

@@ -52,48 +52,6 @@ pub(crate) struct ClientStatement {
     pub cursor_epoch: Cell<Option<EpochGuard>>,
 }
 
-impl ClientStatement {
-    /// Creates a statement for one execution of a rewritten `text` with the same parameters as `other`.
-    /// `plan` is the epoch and plan of the new text.
-    pub(crate) fn in_place_of(
-        other: &ClientStatement,
-        text: &[u8],
-        lexed: &Lexed,
-        plan: (u64, Rc<CachedPlan>),
-    ) -> Self {
-        Self {
-            id: other.id,
-            columns: other.columns,
-            params: other.params,
-            ..Self::internal(&other.database, &other.settings, text, lexed, plan)
-        }
-    }
-
-    /// Creates a statement of the proxy's own, without parameters.
-    pub(crate) fn internal(
-        database: &CurrentDatabase,
-        settings: &Rc<Settings>,
-        text: &[u8],
-        lexed: &Lexed,
-        plan: (u64, Rc<CachedPlan>),
-    ) -> Self {
-        Self {
-            id: 0,
-            text: text.into(),
-            lexed: lexed.clone(),
-            database: database.clone(),
-            settings: settings.clone(),
-            plan: RefCell::new(plan),
-            columns: 0,
-            sent_columns: None,
-            params: 0,
-            types: RefCell::default(),
-            cursor: Cell::new(None),
-            cursor_epoch: Cell::new(None),
-        }
-    }
-}
-
 /// The statement id that means the most recently prepared statement. MariaDB clients send the execution
 /// together with the text, before they know its id.
 const LAST_PREPARED: u32 = u32::MAX;

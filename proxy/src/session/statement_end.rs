@@ -18,8 +18,8 @@ pub(crate) enum Next {
 }
 
 impl Session {
-    /// Finishes a statement: applies and records its outcome, releases idle connections, and turns an error
-    /// into an ERR packet.
+    /// Finishes a statement: applies and records its outcome, releases idle connections, and queues its final
+    /// OK or ERR packet.
     pub(crate) async fn end_statement(
         &mut self,
         mut done: Result<Outcome, ExecError>,
@@ -55,12 +55,15 @@ impl Session {
                     self.branches
                         .count_changed(rows.unsigned_abs(), image_bytes);
                 }
-                self.client.release |= outcome.release;
                 self.client.last.note(&mut outcome);
-                match outcome.error {
-                    None => Ok(Next::Statement),
-                    Some(_) => Ok(Next::Command),
+                if let Some(err) = &outcome.error {
+                    self.io.put_err(err);
+                    return Ok(Next::Command);
                 }
+                if let Some(ok) = &outcome.ok {
+                    self.io.put_ok(ok);
+                }
+                Ok(Next::Statement)
             }
             Err(failure) => {
                 let err = match failure {
@@ -87,16 +90,8 @@ impl Session {
     /// Responds with OK and a warning to a statement that has no effect on a cluster.
     pub(crate) fn skip_with_warning(&mut self, why: &str, more: u16) -> Outcome {
         let mut diagnostics = Diagnostics::default();
-        diagnostics.warn("1105", why.to_string());
-        let ok = OkPacket {
-            warnings: 1,
-            ..Default::default()
-        };
-        self.put_ok(ok, more);
-        Outcome {
-            conditions: diagnostics.into(),
-            ..Outcome::nothing()
-        }
+        diagnostics.add_warning(why.to_string());
+        self.ok_with_notes(OkPacket::default(), diagnostics, more)
     }
 
     fn count(&self, outcome: &Outcome) {

@@ -4,11 +4,8 @@
 
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::backend::relay::{RelayError, RelayOptions, relay};
-use crate::session::cancellation::spawn_kill;
-use crate::session::diagnostics::fetch;
-use crate::session::outcome::{Conditions, Path};
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::exec::backend::relay::RelayOptions;
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Privilege, PrivilegeSet, ShardId};
 use shard::ConnClass;
 use shard::account::AccountId;
@@ -48,26 +45,12 @@ pub(crate) async fn run(
         status_set: run.more | s.status(),
         ..Default::default()
     };
-    let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
-    if let Err(RelayError::Gone) = relayed {
-        spawn_kill(pool.login.with_account(class.account), conn.thread_id);
-    }
-    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
+    let end = leased::relay_aside(&mut s.io, conn, &s.client.info, options, &pool).await?;
     conn.note_possible_locks();
-    let mut outcome = Outcome {
-        path: Path::Exclusive,
-        bytes: end.bytes,
-        error: end.err.map(Box::new),
-        ..Default::default()
-    };
+    let mut outcome = end.outcome();
     outcome.shards.push(shard);
     if outcome.error.is_none() {
-        outcome.row_count = Some(-1);
-        outcome.found_rows = Some(end.rows);
-        outcome.conditions = match end.warnings {
-            0 => Conditions::Cleared,
-            _ => fetch(conn).await?.into(),
-        };
+        leased::read_conditions(conn, &end, Default::default(), &mut outcome).await?;
     }
     Ok(outcome)
 }

@@ -6,8 +6,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::RelayOptions;
 use crate::exec::backend::request::Request;
-use crate::session::outcome::Conditions;
-use crate::session::{ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Session};
 use catalog::ShardId;
 use router::plan::utility::listing;
 use sql::cursor::Cursor;
@@ -49,9 +48,5 @@ async fn like(
     let mut set =
         super::tables::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
     set.rows.retain(|row| row.iter().flatten().all(is_shown));
-    Ok(Outcome {
-        conditions: Conditions::Cleared,
-        shards: vec![shard].into(),
-        ..super::send_result(s, &set, run)
-    })
+    Ok(super::send_listing(s, &set, &[shard], run))
 }

@@ -41,14 +41,15 @@ pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
     let Some(read) = s.client.last.diagnostics.saved_read.take() else {
         return Ok(());
     };
-    let pool = s.worker.ready_pool(read.shard).await?;
     // Use the query's own settings; the session's may have changed since.
     let (settings, database) = (&read.settings, read.database.as_ref());
     let class = s.client.class;
     let rerun = async {
-        let mut lease = pool.lease(class, settings, database).await?;
+        let mut lease = s
+            .worker
+            .lease(read.shard, class, settings, database)
+            .await?;
         let conn = lease.conn()?;
-        conn.plan_session(settings, database);
         conn.query(&read.text).await?;
         conn.read_response(Expect::Result).await?;
         fetch(conn).await

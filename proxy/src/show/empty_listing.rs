@@ -8,8 +8,6 @@ use crate::session::{Outcome, Session};
 use sql::show::EmptyListing;
 use wire::resultset::ResultSet;
 
-/// ER_UNKNOWN_ERROR, for warnings that have no server equivalent.
-const WARNING_CODE: &str = "1105";
 const BINLOGS: &str = "each shard has its own binary log; use SHOW MASTER STATUS FROM SHARD s1 or SHOW \
     BINARY LOGS FROM SHARD s1";
 const REPLICATION: &str = "each shard has its own replicas; use SHOW INSTANCES";
@@ -29,7 +27,7 @@ pub(crate) fn run(s: &mut Session, listing: EmptyListing, run: Run<'_>) -> Outco
         EmptyListing::Profile => ("Status Duration", PROFILES),
     };
     let mut warnings = Diagnostics::default();
-    warnings.warn(WARNING_CODE, format!("the result is empty, because {why}"));
+    warnings.add_warning(format!("the result is empty, because {why}"));
     let set = ResultSet::with_text_columns(&Vec::from_iter(columns.split(' ')));
     send_partial_result(s, set, warnings, run)
 }

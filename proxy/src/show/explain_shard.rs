@@ -105,15 +105,9 @@ async fn translation(
     else {
         return Ok(None);
     };
-    let (settings, database) = (&s.client.settings.all, s.client.database.on_servers());
-    let mut lease = s
-        .worker
-        .ready_pool(shard)
-        .await?
-        .lease(s.client.class, settings, database)
-        .await?;
+    let mut lease = s.lease_aside(shard).await?;
     let conn = lease.conn()?;
-    conn.use_session(settings, database).await?;
+    conn.confirm().await?;
     let (item, value) = match conn
         .explain_translation(&String::from_utf8_lossy(text))
         .await

@@ -9,9 +9,6 @@ use peers::call::{SessionView, SessionsRequest};
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
-/// ER_UNKNOWN_ERROR: servers have no warning code for an unresponsive proxy.
-const WARNING_CODE: &str = "1105";
-
 /// Lists the sessions that the user may see, with their transaction state and pinned connections.
 pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
     let replies = query_all_proxies(s, run).await?;
@@ -45,7 +42,7 @@ pub(super) fn send_rows<T>(
 ) -> Outcome {
     let mut diagnostics = Diagnostics::default();
     for text in replies.warnings("sessions") {
-        diagnostics.warn(WARNING_CODE, text);
+        diagnostics.add_warning(text);
     }
     super::send_partial_result(s, set, diagnostics, run)
 }

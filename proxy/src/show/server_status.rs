@@ -16,9 +16,6 @@ use sql::cursor::Cursor;
 use sql::ident::quote_string;
 use wire::resultset::ResultSet;
 
-/// ER_UNKNOWN_ERROR, for warnings that have no server equivalent.
-const WARNING_CODE: &str = "1105";
-
 /// Sends the variable names and values; `at` is the token index of LIKE or WHERE.
 pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) -> ExecResult {
     let mode = s.client.settings.mode;
@@ -83,20 +80,13 @@ async fn global_status(
     for (name, result) in join_all(queries).await {
         match result {
             Ok(part) => all.add(&part),
-            Err(ExecError::Gone) => return Err(ExecError::Gone),
-            Err(ExecError::Error(why)) => {
-                missing.warn(WARNING_CODE, missing_shard_warning(name, &why.to_string()))
-            }
-            Err(ExecError::Server(err)) => {
-                missing.warn(WARNING_CODE, missing_shard_warning(name, &err.message))
+            Err(error) => {
+                let why = error.into_message()?;
+                missing.add_warning(format!("the totals do not include shard {name}: {why}"));
             }
         }
     }
     Ok(all)
-}
-
-fn missing_shard_warning(shard: &str, why: &str) -> String {
-    format!("the totals do not include shard {shard}: {why}")
 }
 
 async fn query_shard(
@@ -104,12 +94,9 @@ async fn query_shard(
     shard: ShardId,
     like: Option<&str>,
 ) -> Result<StatusVariables, ExecError> {
-    let pool = s.worker.ready_pool(shard).await?;
     let settings = &s.client.settings.plain;
-    let mut lease = pool.lease(s.client.class, settings, None).await?;
-    let conn = lease.conn()?;
-    conn.plan_session(settings, None);
-    Ok(conn.counted(Scope::Global, like).await?)
+    let leasing = s.worker.lease(shard, s.client.class, settings, None);
+    Ok(leasing.await?.conn()?.counted(Scope::Global, like).await?)
 }
 
 /// Replaces global values with the session's own. Returns the current counters of its connections.
@@ -125,7 +112,7 @@ async fn apply_session_status(
             s.client.counters.tracks_connections = true;
             let text = "per-connection counters (Handler_..., Sort_..., ...) are tracked for this session \
                 from now on";
-            notes.warn(WARNING_CODE, text.to_string());
+            notes.add_warning(text.to_string());
         }
         for branch in s.branches.iter_mut() {
             readings.push((branch.shard, branch.counted().await?));

@@ -3,14 +3,13 @@
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::system::table_sizes;
-use crate::session::outcome::Conditions;
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::global_index::is_index_table;
 use catalog::{ShardId, TableName};
 use errors::{Cause, ReadError};
 use router::ListPlan;
 use router::analyze::system_tables::table_sizes::{SIZE_COLUMNS, SizedObject};
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use txn::undo::is_undo_trigger;
 use wire::resultset::ResultSet;
 
@@ -36,20 +35,13 @@ pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecR
         return filter_and_send(s, list, set, run).await;
     }
     let key = |row: &[Option<String>]| row.get(name_at).cloned().flatten().unwrap_or_default();
-    let mut rows: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    for row in set.rows.drain(..) {
-        rows.entry(key(&row)).or_default().push(row);
-    }
     for &shard in &list.others {
-        let mut more: BTreeMap<String, Vec<_>> = BTreeMap::new();
-        for row in query_listing(s, shard, &text).await?.rows {
-            more.entry(key(&row)).or_default().push(row);
-        }
-        for (name, listed) in more {
-            rows.entry(name).or_insert(listed);
-        }
+        let known = BTreeSet::from_iter(set.rows.iter().map(|row| key(row)));
+        let mut more = query_listing(s, shard, &text).await?.rows;
+        more.retain(|row| !known.contains(&key(row)));
+        set.rows.extend(more);
     }
-    set.rows.extend(rows.into_values().flatten());
+    set.rows.sort_by_cached_key(|row| key(row));
     filter_and_send(s, list, set, run).await
 }
 
@@ -103,11 +95,7 @@ async fn filter_and_send(
             }
         }
     }
-    Ok(Outcome {
-        conditions: Conditions::Cleared,
-        shards: list.shards().into(),
-        ..super::send_result(s, &set, run)
-    })
+    Ok(super::send_listing(s, &set, &list.shards(), run))
 }
 
 /// Runs a listing on one shard; fails if the result is not UTF-8.
@@ -116,26 +104,8 @@ pub(super) async fn query_listing(
     shard: ShardId,
     text: &str,
 ) -> Result<ResultSet, ExecError> {
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, false);
-    acquired.await?;
-    let response = leased::run_internal(s, shard, text).await;
-    let conn = s.branches.held(shard)?.conn()?;
-    let listed = response.and_then(|a| a.rows().map_err(|e| conn.broken(e)));
-    let (columns, rows) = match listed {
-        Ok(listed) => listed,
-        Err(e) => return Err(s.branches.abort_unless_server(e).await),
-    };
-    let text = |v: Option<Vec<u8>>| v.map(String::from_utf8).transpose();
-    let rows = rows.into_iter();
-    let rows = rows.map(|r| r.into_iter().map(text).collect::<Result<Vec<_>, _>>());
-    let rows = rows
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|_| ReadError::ListingNotUtf8)?;
-    Ok(ResultSet {
-        columns,
-        rows,
-        warnings: 0,
-    })
+    let listed = leased::ask(s, shard, async |conn| {
+        leased::result_of(conn, text.as_bytes()).await
+    });
+    super::decode_listing(listed.await?)
 }

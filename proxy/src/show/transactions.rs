@@ -10,9 +10,6 @@ use txn::in_doubt;
 use txn::in_doubt::{InDoubtList, ShardConnections};
 use wire::resultset::ResultSet;
 
-/// ER_UNKNOWN_ERROR: servers have no warning code for an unreachable shard.
-const WARNING_CODE: &str = "1105";
-
 /// Parses a global transaction id.
 pub(crate) fn gid(text: &str) -> Result<Gid, TransactionError> {
     let gid = text.to_string();
@@ -64,10 +61,9 @@ pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
     let mut missing = Diagnostics::default();
     for (shard, why) in unreachable {
         let shard = run.catalog.shard_name(shard);
-        missing.warn(
-            WARNING_CODE,
-            format!("the branches on shard {shard} are not listed: {why}"),
-        );
+        missing.add_warning(format!(
+            "the branches on shard {shard} are not listed: {why}"
+        ));
     }
     Ok(show::send_partial_result(s, set, missing, run))
 }

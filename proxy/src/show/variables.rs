@@ -2,11 +2,9 @@
 //! `session_track_` values; see [`shard::Settings::is_client_variable`].
 
 use super::create_table::can_modify_result;
-use super::send_result;
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::session::outcome::Conditions;
-use crate::session::{ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Session};
 use catalog::ShardId;
 
 const TRACKING: &str = "session_track_";
@@ -17,46 +15,26 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
         return leased::run(s, shard, None, run).await;
     }
     let mut set = leased::query_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
-    let is_tracking =
-        |name: &Option<String>| name.as_ref().is_some_and(|n| n.starts_with(TRACKING));
-    if set
-        .rows
-        .iter()
-        .any(|row| row.first().is_some_and(is_tracking))
-    {
-        let defaults =
-            leased::run_command(s, shard, async |conn| conn.shown_globals(TRACKING).await);
-        let defaults = match defaults.await {
-            Ok(defaults) => defaults,
-            Err(e) => return Err(s.branches.abort_unless_server(e).await),
+    let mut defaults = Vec::new();
+    let mut names = set.rows.iter().filter_map(|row| row.first()?.as_ref());
+    if names.any(|name| name.starts_with(TRACKING)) {
+        defaults = leased::ask(s, shard, async |conn| conn.shown_globals(TRACKING).await).await?;
+    }
+    let settings = &s.client.settings;
+    for row in &mut set.rows {
+        let [Some(name), value] = &mut row[..] else {
+            continue;
         };
-        for (name, default) in defaults {
-            let mut rows = set.rows.iter_mut();
-            let shown = rows.find(|r| r.first().is_some_and(|n| n.as_ref() == Some(&name)));
-            if let Some([_, value]) = shown.map(|r| &mut r[..]) {
-                *value = s
-                    .client
-                    .settings
-                    .all
-                    .get(&name)
-                    .map(display_value)
-                    .or(Some(default));
-            }
+        if let Some((_, default)) = defaults.iter().find(|(of, _)| of == name) {
+            let own = settings.all.get(name).map(display_value);
+            *value = own.or(Some(default.clone()));
+        } else if name == shard::WAIT_TIMEOUT
+            && let Some(timeout) = settings.wait_timeout
+        {
+            *value = Some(timeout.as_secs().to_string());
         }
     }
-    if let Some(timeout) = s.client.settings.wait_timeout {
-        for row in &mut set.rows {
-            if let [Some(name), value] = &mut row[..]
-                && name == shard::WAIT_TIMEOUT
-            {
-                *value = Some(timeout.as_secs().to_string());
-            }
-        }
-    }
-    Ok(Outcome {
-        conditions: Conditions::Cleared,
-        ..send_result(s, &set, run)
-    })
+    Ok(super::send_listing(s, &set, &[shard], run))
 }
 
 /// Formats a literal from the session's settings as a server displays it.

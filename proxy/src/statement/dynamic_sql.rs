@@ -9,7 +9,7 @@ use crate::exec::dispatch::admission::{Executor, check_safe_update};
 use crate::exec::transaction::procedure_check;
 use crate::session::branch::Branch;
 use crate::session::prepared_statements::{PreparedText, TextLocation};
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use errors::PrepareError;
 use router::parse::tokens::is_word;
@@ -20,17 +20,11 @@ use sql::ident::spelling_of;
 use sql::user_variable::canonical_name;
 use sql::{Lexed, TokenKind};
 use std::rc::Rc;
-use wire::reply::OkPacket;
 
 /// Returns the prepared statement name at token `at`, normalized because names are case-insensitive.
 fn prepared_name(run: Run<'_>, at: usize) -> Option<String> {
     let token = run.lexed.tokens.get(at)?;
     Some(canonical_name(&spelling_of(run.text, *token)?))
-}
-
-fn lex(s: &Session, text: &str) -> Result<Lexed, ExecError> {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    Ok(Lexed::new(text.as_bytes(), mode, flavor).map_err(Refusal::syntax)?)
 }
 
 /// Returns the SQL of PREPARE ... FROM or EXECUTE IMMEDIATE: a literal, or the value of a user variable.
@@ -39,13 +33,9 @@ async fn text_of(
     literal: Option<&str>,
     run: Run<'_>,
 ) -> Result<String, ExecError> {
-    match literal {
-        Some(text) => Ok(text.to_string()),
-        None => text_in_variable(s, run).await,
+    if let Some(text) = literal {
+        return Ok(text.to_string());
     }
-}
-
-async fn text_in_variable(s: &mut Session, run: Run<'_>) -> Result<String, ExecError> {
     let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
     let is_immediate = c.eat_all(&["EXECUTE", "IMMEDIATE"]);
     let is_prepare = !is_immediate && c.eat("PREPARE") && c.name().is_some() && c.eat("FROM");
@@ -68,7 +58,7 @@ pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>
     // The previous statement of this name is deallocated, even if the new one fails to prepare.
     let name = forget_prepared(s, run, 1);
     let inner = text_of(s, literal, run).await?;
-    let lexed = lex(s, &inner)?;
+    let lexed = s.lex(inner.as_bytes())?;
     let ctx = s.client.plan_context(&s.worker, run.catalog);
     let planned = PlannedStatement::of(ctx, inner.as_bytes(), &lexed);
     s.client.authorize(run.catalog, &planned.privileges)?;
@@ -149,8 +139,7 @@ pub(super) async fn execute_prepared(
             return emulated_prepare::execute(s, &known, run, statement).await;
         }
         forget_prepared(s, run, 2);
-        s.put_ok(OkPacket::default(), run.more);
-        return Ok(Outcome::nothing());
+        return Ok(s.ok(run.more));
     }
     let knows = |b: &&Branch| name.as_ref().is_some_and(|n| b.prepared_names.contains(n));
     let Some(shard) = s.branches.iter().find(knows).map(|b| b.shard) else {
@@ -194,24 +183,20 @@ async fn revalidate(
         return Ok(None);
     };
     let text = known.text.as_bytes();
-    let lexed = Lexed::new(text, known.mode, s.worker.flavor.get()).map_err(Refusal::syntax)?;
     let now = (s.client.database.clone(), s.client.settings.mode);
     (s.client.database, s.client.settings.mode) = (known.database.clone(), known.mode);
-    let open = super::parameter_conversion::plan_after_cutover(s, text, lexed.clone()).await;
+    let open = super::parameter_conversion::plan_after_cutover(s, text).await;
     (s.client.database, s.client.settings.mode) = now;
-    let (catalog, plan) = open?;
+    let planned = open?;
+    let run = planned.in_place_of(run);
+    let plan = planned.plan.clone();
     s.client.note_audited(&plan);
-    s.client.authorize(&catalog, &plan.privileges)?;
+    s.client.authorize(run.catalog, &plan.privileges)?;
     check_safe_update(&s.worker, &plan.changes)?;
-    let run = Run {
-        catalog: &catalog,
-        plan: &plan,
-        ..run
-    };
     let using = run.track_catalog_use(s);
-    let epoch = catalog.epoch;
+    let epoch = run.catalog.epoch;
     if known.location != (TextLocation::Server { epoch }) {
-        if fixed_shard(s, &plan, text, &lexed, run)? != Some(shard) {
+        if fixed_shard(s, &plan, text, run.lexed, run)? != Some(shard) {
             return Err(PrepareError::NeedsPrepare.into());
         }
         if let Some(known) = s.client.statements.texts.get_mut(name) {
@@ -219,7 +204,7 @@ async fn revalidate(
         }
     }
     if plan.flags.runs_statements {
-        procedure_check::check(s, shard, (text, &lexed.tokens)).await?;
+        procedure_check::check(s, shard, (text, &run.lexed.tokens)).await?;
     }
     Ok(Some((using, plan)))
 }

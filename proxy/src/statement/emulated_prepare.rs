@@ -10,10 +10,10 @@ use crate::exec::dispatch::prepare_metadata;
 use crate::exec::session_state::prepare_context;
 use crate::exec::{Run, default_shard};
 use crate::session::prepared_statements::PreparedText;
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use errors::PrepareError;
-use router::{Local, Plan, Refusal};
+use router::{Local, Plan};
 use shard::ServerConn;
 use sql::cursor::Cursor;
 use sql::parameters::{self, ParameterValue, UsingArgument};
@@ -36,8 +36,7 @@ pub(super) async fn store(
         info: b"Statement prepared".to_vec(),
         ..OkPacket::default()
     };
-    s.put_ok(ok, run.more);
-    Ok(Outcome::nothing())
+    Ok(s.ok_with(ok, run.more))
 }
 
 /// Runs `EXECUTE name [USING ...]` with the database and SQL modes that were current at PREPARE.
@@ -79,21 +78,14 @@ pub(super) async fn run_with(
     statement: impl Executor,
 ) -> ExecResult {
     let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    let tokens = Lexed::new(text, mode, flavor)
-        .map_err(Refusal::syntax)?
-        .tokens;
+    let tokens = s.lex(text)?.tokens;
     if tokens.iter().filter(|t| t.kind == TokenKind::Param).count() != values.len() {
         return Err(PrepareError::WrongValues.into());
     }
     let text = parameters::substitute((text, &tokens), (mode, flavor), values);
     let text = text.map_err(|place| PrepareError::ParameterPosition { place })?;
-    // Reading the values may have taken time, during which tables can have moved.
-    let catalog = s.worker.catalog();
-    let planned = PlannedText::new(s, &catalog, &text)?;
-    let inner = Run {
-        catalog: &catalog,
-        ..planned.in_place_of(run)
-    };
+    let planned = PlannedText::current(s, &text)?;
+    let inner = planned.in_place_of(run);
     check_single_statement(inner)?;
     Box::pin(statement(s, inner)).await
 }
@@ -181,9 +173,6 @@ pub(super) async fn shard_with_variables(
         Some(branch) => branch.shard,
         None => default_shard(s, run.catalog)?,
     };
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, true);
-    acquired.await?;
+    s.acquire_to_read(shard, true).await?;
     Ok(shard)
 }

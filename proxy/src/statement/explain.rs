@@ -3,6 +3,7 @@
 
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::backend::leased;
+use crate::exec::backend::leased::TextResult;
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::read::gather::shard_query::ShardQuery;
 use crate::exec::{Run, any_shard};
@@ -19,8 +20,7 @@ use router::bind::node::ShardSql;
 use router::bind::scatter::ScatterEffect;
 use router::parse::tokens::is_word;
 use router::{Operator, Plan};
-use shard::ServerConn;
-use shard::conn::TextRow;
+use shard::{ServerConn, ShardError};
 use wire::column::ResultColumn;
 use wire::resultset::{ResultSet, RowFormat};
 
@@ -28,9 +28,6 @@ use wire::resultset::{ResultSet, RowFormat};
 const NAME_CHARS: u32 = 64;
 /// The maximum size of one shard's result, in bytes.
 const RESULT_BYTES_MAX: usize = 16 << 20;
-
-/// The columns and rows of one shard's result.
-type ShardPlan = (Vec<ResultColumn>, Vec<TextRow>);
 
 /// Explains the statement that starts at token `at`.
 pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
@@ -97,7 +94,15 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
             } else {
                 explain_on_shard(s, shard, query, run).await?
             };
-            add(&mut out, plan, run.catalog.shard_name(shard));
+            let mut plan = leased::decode_lossy(plan);
+            if out.columns.is_empty() {
+                out.columns = plan.columns;
+                out.columns.push(ResultColumn::text("shard", NAME_CHARS));
+            }
+            for row in &mut plan.rows {
+                row.push(Some(run.catalog.shard_name(shard).to_string()));
+            }
+            out.rows.extend(plan.rows);
         }
     }
     Ok(show::send_result(s, &out, run))
@@ -126,13 +131,10 @@ async fn explain_on_shard(
     shard: ShardId,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
-) -> Result<ShardPlan, ExecError> {
-    let pool = s.worker.ready_pool(shard).await?;
-    let (settings, database) = (&s.client.settings.all, s.client.database.on_servers());
-    let mut lease = pool.lease(s.client.class, settings, database).await?;
+) -> Result<TextResult, ExecError> {
+    let mut lease = s.lease_aside(shard).await?;
     let login = lease.login();
     let conn = lease.conn()?;
-    conn.plan_session(settings, database);
     if text.windows(2).any(|pair| pair == b":=") {
         // The statement may assign a user variable, which must not leak to another session.
         conn.mark_state_unknown();
@@ -140,7 +142,7 @@ async fn explain_on_shard(
     // ANALYZE runs as long as the statement it explains.
     let ending = StatementCanceller::with_client(login, conn.thread_id);
     let result = query_plan(conn, (text, params), run);
-    ending.wait(&s.io, &s.client.info, result).await
+    Ok(ending.wait(&s.io, &s.client.info, result).await?)
 }
 
 /// Runs an EXPLAIN on the session's connection that holds LOCK TABLES.
@@ -149,23 +151,16 @@ async fn explain_under_locks(
     shard: ShardId,
     query: (&[u8], &[u16]),
     run: Run<'_>,
-) -> Result<ShardPlan, ExecError> {
+) -> Result<TextResult, ExecError> {
     if s.branches.locked().all(|locked| locked != shard) {
         // The shard would not report this error, because it holds no locks at all.
         return Err(WriteError::NotLocked.into());
     }
     let variables = run.plan.flags.reads_user_variables;
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, variables);
-    acquired.await?;
-    let branch = s.branches.held(shard)?;
-    let login = branch.lease.login();
-    let conn = branch.conn()?;
-    let ending = StatementCanceller::with_client(login, conn.thread_id);
-    let result = ending
-        .wait(&s.io, &s.client.info, query_plan(conn, query, run))
-        .await;
+    s.acquire_to_read(shard, variables).await?;
+    let explain = async |conn: &mut ServerConn| query_plan(conn, query, run).await;
+    let result = leased::run_command(s, shard, explain).await;
+    let result = result.map_err(ExecError::from);
     s.branches.after_steps(&s.client, result).await
 }
 
@@ -173,26 +168,11 @@ async fn query_plan(
     conn: &mut ServerConn,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
-) -> Result<ShardPlan, ExecError> {
+) -> Result<TextResult, ShardError> {
     if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {
         return with_values(conn, text, (params, bound)).await;
     }
-    conn.query(text).await?;
-    let result = conn.read_result().await?;
-    Ok(result.rows().map_err(|e| conn.broken(e))?)
-}
-
-fn add(out: &mut ResultSet, (columns, rows): ShardPlan, shard: &str) {
-    if out.columns.is_empty() {
-        out.columns = columns;
-        out.columns.push(ResultColumn::text("shard", NAME_CHARS));
-    }
-    for row in rows {
-        let text = |v: Option<Vec<u8>>| v.map(|v| String::from_utf8_lossy(&v).into_owned());
-        let row = row.into_iter().map(text);
-        out.rows
-            .push(row.chain([Some(shard.to_string())]).collect());
-    }
+    leased::result_of(conn, text).await
 }
 
 /// Runs an EXPLAIN that has parameters, and converts its binary rows (strings and numbers) to text.
@@ -200,13 +180,13 @@ async fn with_values(
     conn: &mut ServerConn,
     text: &[u8],
     (params, bound): (&[u16], &BoundStatement<'_>),
-) -> Result<ShardPlan, ExecError> {
+) -> Result<TextResult, ShardError> {
     let query = ShardQuery::new(&[], text).with_params(params, Some(bound));
     let mut stream = query.start(conn).await?;
     let mut rows = Vec::new();
     while stream.next_row(conn).await? {
         if stream.bytes() > RESULT_BYTES_MAX {
-            return Err(conn.broken("the EXPLAIN result exceeds 16 MiB").into());
+            return Err(conn.broken("the EXPLAIN result exceeds 16 MiB"));
         }
         let mut row = Vec::new();
         for (n, column) in stream.columns().iter().enumerate() {

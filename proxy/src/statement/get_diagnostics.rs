@@ -34,8 +34,10 @@ pub(super) async fn run(s: &mut Session, request: &GetDiagnostics, run: Run<'_>)
         warnings,
         ..Default::default()
     };
-    s.put_ok(ok, run.more);
-    Ok(Outcome::quiet())
+    Ok(Outcome {
+        row_count: None,
+        ..s.ok_with(ok, run.more)
+    })
 }
 
 /// The key of a user variable in the session's settings.

@@ -3,11 +3,10 @@
 use super::emulated_prepare::value_of;
 use crate::exec::Run;
 use crate::exec::system::kill::kill;
-use crate::session::{ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Session};
 use router::Refusal;
 use sql::kill::KillTarget;
 use sql::parameters::ParameterValue;
-use wire::reply::OkPacket;
 
 /// Kills the target's connection, or with `query` only its running statement.
 pub(super) async fn run(
@@ -26,8 +25,7 @@ pub(super) async fn run(
         }
     };
     kill(s, id, query).await?;
-    s.put_ok(OkPacket::default(), run.more);
-    Ok(Outcome::nothing())
+    Ok(s.ok(run.more))
 }
 
 fn integer(value: ParameterValue) -> Option<u64> {

@@ -1,19 +1,13 @@
 //! Converts parameter values to the types that a MySQL server infers for them, before they become literals.
 
-use crate::cached_plan::CachedPlan;
+use crate::exec::Run;
+use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::{cutover_buffer, prepare_metadata};
-use crate::exec::{Run, plan};
 use crate::session::{ExecError, Session};
-use catalog::Catalog;
 use errors::PrepareError;
-use router::Refusal;
 use router::bind::parameter_types::{self, inner_query};
-use router::parse::tokens::is_word;
-use sql::Lexed;
 use sql::cursor::Cursor;
 use sql::parameters::{ParameterValue, check_mixed_types};
-use std::rc::Rc;
-use std::sync::Arc;
 use wire::column::ResultColumn;
 
 /// Converts `values` to the current parameter types of `text`. `refusal` builds the error for a value that no
@@ -27,10 +21,9 @@ pub(crate) async fn fit(
     if s.worker.flavor.get().mariadb || values.is_empty() {
         return Ok(());
     }
-    let lexed = lex(s, text)?;
     // Release idle connections before the session waits for others.
     s.branches.release_idle();
-    let (_, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
+    let PlannedText { plan, lexed, .. } = plan_after_cutover(s, text).await?;
     let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
         return if parameter_types::takes_values(&plan.plan) {
             Ok(())
@@ -55,21 +48,14 @@ async fn fit_to_text(
     run: Run<'_>,
     refusal: fn(&'static str) -> PrepareError,
 ) -> Result<(), ExecError> {
-    let lexed = lex(s, text)?;
-    let (catalog, plan) = plan_after_cutover(s, text, lexed.clone()).await?;
-    s.client.authorize(&catalog, &plan.privileges)?;
-    let inner = Run {
-        text,
-        lexed: &lexed,
-        bound: None,
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
+    let planned = plan_after_cutover(s, text).await?;
+    let inner = planned.in_place_of(run).with_bound(None);
+    let lexed = inner.lexed;
+    s.client.authorize(inner.catalog, &inner.plan.privileges)?;
     let prepared = prepare_metadata::describe(s, inner).await?;
     s.branches.release_idle();
     let Some(prepared) = prepared else {
-        return if lexed.tokens.iter().any(|t| is_word(text, *t, b"SELECT")) {
+        return if inner.has_word(b"SELECT") {
             Err(refusal("in DDL that contains a query (on MySQL servers)").into())
         } else {
             Ok(())
@@ -85,24 +71,17 @@ async fn fit_to_text(
         .map_err(refusal)?)
 }
 
-fn lex(s: &Session, text: &[u8]) -> Result<Lexed, Refusal> {
-    Lexed::new(text, s.client.settings.mode, s.worker.flavor.get()).map_err(Refusal::syntax)
-}
-
 /// Plans `text`, first waiting for any resharding cutover of its tables.
-pub(super) async fn plan_after_cutover(
+pub(super) async fn plan_after_cutover<'t>(
     s: &mut Session,
-    text: &[u8],
-    mut lexed: Lexed,
-) -> Result<(Arc<Catalog>, Rc<CachedPlan>), ExecError> {
-    let catalog = s.worker.catalog();
-    let plan = plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    match &plan.resharding {
-        Some(held) if !cutover_buffer::may_proceed(s, held, &plan)? => {
-            let replanned = cutover_buffer::wait_for_cutover(s, held, (text, &lexed));
-            let replanned = Box::pin(replanned).await?;
-            Ok((replanned.catalog, replanned.plan))
+    text: &'t [u8],
+) -> Result<PlannedText<'t>, ExecError> {
+    let planned = PlannedText::current(s, text)?;
+    match &planned.plan.resharding {
+        Some(held) if !cutover_buffer::may_proceed(s, held, &planned.plan)? => {
+            let waiting = cutover_buffer::wait_for_cutover(s, held, (text, &planned.lexed));
+            Box::pin(waiting).await
         }
-        _ => Ok((catalog, plan)),
+        _ => Ok(planned),
     }
 }

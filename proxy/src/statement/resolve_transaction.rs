@@ -3,7 +3,7 @@
 
 use crate::exec::Run;
 use crate::session::diagnostics::Diagnostics;
-use crate::session::{ExecResult, Outcome, Session};
+use crate::session::{ExecResult, Session};
 use crate::show::transactions::gid;
 use catalog::Change;
 use sql::resolve_transaction::Resolve;
@@ -11,9 +11,6 @@ use txn::in_doubt::ShardConnections;
 use txn::manual_resolution::validate;
 use txn::recovery::Decision;
 use wire::reply::OkPacket;
-
-/// ER_UNKNOWN_ERROR: servers have no such statement, and so no warning code for it.
-const NOTE_CODE: &str = "1105";
 
 pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> ExecResult {
     let gid = gid(&resolve.transaction)?;
@@ -38,17 +35,11 @@ pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> Exe
     let resolved = resolution.apply(&mut servers).await?;
     let mut notes = Diagnostics::default();
     for note in resolved.notes {
-        notes.warn(NOTE_CODE, note);
+        notes.add_warning(note);
     }
     let ok = OkPacket {
         affected_rows: resolved.ended,
-        warnings: notes.count() as u16,
         ..Default::default()
     };
-    s.put_ok(ok, run.more);
-    Ok(Outcome {
-        row_count: Some(resolved.ended as i64),
-        conditions: notes.into(),
-        ..Outcome::nothing()
-    })
+    Ok(s.ok_with_notes(ok, notes, run.more))
 }

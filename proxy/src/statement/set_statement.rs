@@ -9,7 +9,6 @@ use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
 use router::{Local, Operator, Plan};
-use shard::ShardError;
 use shard::commands::variable_literals::system_variables;
 use sql::set::{Assignment, SetTarget};
 use sql::{Op, Token, TokenKind};
@@ -92,12 +91,9 @@ async fn evaluate_assignments(
         only: "session variables",
     })?;
     s.branches.release_idle();
-    let pool = s.worker.ready_pool(any_shard(s, run.catalog)).await?;
-    let (all, database) = (&s.client.settings.all, s.client.database.on_servers());
     let query = async {
-        let mut lease = pool.lease(s.client.class, all, database).await?;
+        let mut lease = s.lease_aside(any_shard(s, run.catalog)).await?;
         let conn = lease.conn()?;
-        conn.plan_session(all, database);
         // Check separately: plain SET also accepts subqueries and other variables.
         conn.check_statement_variables(&text).await?;
         let values = match conn.set_session(&text).await {
@@ -108,12 +104,7 @@ async fn evaluate_assignments(
         lease.discard();
         values
     };
-    let result = s.cancellable(query).await?;
-    let assigned: Assigned = match result {
-        Ok(values) => values.into(),
-        Err(ShardError::Server { err, .. }) => return Err(ExecError::Server(err)),
-        Err(e) => return Err(e.into()),
-    };
+    let assigned: Assigned = s.cancellable(query).await??.into();
     if is_constant(&set.lexed.tokens) {
         cache_values(s, assignments, &assigned);
     }

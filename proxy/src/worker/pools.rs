@@ -5,7 +5,8 @@ use super::{InstancePool, Worker};
 use catalog::{Catalog, Instance, InstanceId, Shard, ShardId};
 use errors::AvailabilityError;
 use shard::{
-    ConnClass, InstanceHealth, PoolCounts, ServerConn, ShardError, ShardHandle, ShardPool,
+    ConnClass, InstanceHealth, Lease, PoolCounts, ServerConn, Settings, ShardError, ShardHandle,
+    ShardPool,
 };
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -26,6 +27,27 @@ impl Worker {
             return Err(AvailabilityError::Unreachable { shard, why }.into());
         };
         ServerConn::connect(&handle.login, ConnClass::default(), Rc::default(), 1).await
+    }
+
+    /// Leases a connection outside any session's branches. Its next request applies the settings and the
+    /// database.
+    pub(crate) async fn lease(
+        &self,
+        shard: ShardId,
+        class: ConnClass,
+        settings: &Rc<Settings>,
+        database: Option<&Rc<str>>,
+    ) -> Result<Lease, ShardError> {
+        let pool = self.ready_pool(shard).await?;
+        let mut lease = pool.lease(class, settings, database).await?;
+        lease.conn()?.plan_session(settings, database);
+        Ok(lease)
+    }
+
+    /// Leases a connection with the proxy's own account, which can see every definition.
+    pub(crate) async fn own_lease(&self, shard: ShardId) -> Result<Lease, ShardError> {
+        self.lease(shard, ConnClass::default(), &self.fresh, None)
+            .await
     }
 
     /// Returns the pool of a shard's primary.

@@ -1,14 +1,14 @@
 //! Executes statements that are not prepared on a server, by inlining their parameters as literals.
 
 use crate::command::malformed::malformed_execute;
+use crate::exec::Run;
 use crate::exec::backend::bound_statement::BoundStatement;
-use crate::exec::{self, Run};
+use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::session::long_data::long_value;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
 use crate::statement::parameter_conversion;
 use errors::PrepareError;
-use router::Refusal;
 use router::parse::tokens::is_word;
 use sql::lexer::TokenKind;
 use sql::literal::quoted;
@@ -50,20 +50,8 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_
         splices.replace(tokens[at].range(), [b" ", &literal[..], b" "].concat());
     }
     let text = splices.apply(run.text);
-    let mut lexed = Lexed::default();
-    let flavor = s.worker.flavor.get();
-    lexed.read(&text, mode, flavor).map_err(Refusal::syntax)?;
-    // Tables may have been resharded while a shard was asked for the parameter types.
-    let catalog = s.worker.catalog();
-    let plan = exec::plan(&s.worker, &s.client, &catalog, &text, &mut lexed);
-    let with_values = Run {
-        text: &text,
-        lexed: &lexed,
-        bound: None,
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
+    let planned = PlannedText::current(s, &text)?;
+    let with_values = planned.in_place_of(run).with_bound(None);
     Box::pin(statement::run(s, with_values)).await
 }
 

@@ -91,17 +91,11 @@ async fn check(s: &mut Session, change: &AccountChange) -> Result<(), ExecError>
     };
     let shard = s.worker.catalog().default_shard(Some(&id.name.database));
     let shard = shard.ok_or_else(router::plan::no_shards)?;
-    s.branches
-        .acquire_to_read(&s.worker, &s.client, shard, false)
-        .await?;
-    match leased::run_command(s, shard, async |conn| conn.has_routine(id).await).await {
-        Ok(true) => Ok(()),
-        Ok(false) => Err(PrivilegeError::GrantOnMissingRoutine {
-            routine: id.to_string(),
-        }
-        .into()),
-        Err(e) => Err(s.branches.abort_unless_server(e).await),
+    if leased::ask(s, shard, async |conn| conn.has_routine(id).await).await? {
+        return Ok(());
     }
+    let routine = id.to_string();
+    Err(PrivilegeError::GrantOnMissingRoutine { routine }.into())
 }
 
 /// After DROP PROCEDURE or DROP FUNCTION, revokes the privileges on the routine, as a server does.
@@ -158,7 +152,7 @@ impl DdlExecutor<'_> {
             .await
         {
             let text = "views and routines defined by these users may briefly keep their previous privileges";
-            self.notes.warn("1105", text.to_string());
+            self.notes.add_warning(text.to_string());
         }
         self.await_propagation(epoch).await;
         Ok(())

@@ -95,15 +95,12 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
             let shard = run.catalog.shard_name(shard);
             let text =
                 format!("shard {shard} will get the setting when it is reachable again: {error}");
-            executor.notes.warn(DEFERRED_WARNING_CODE, text);
+            executor.notes.add_warning(text);
         }
     }
     let DdlExecutor { ok, notes, .. } = executor;
     Ok(send_ok(s, ok, notes, run))
 }
-
-/// ER_UNKNOWN_ERROR: servers have no warning code for a deferred setting.
-const DEFERRED_WARNING_CODE: &str = "1105";
 
 impl DdlExecutor<'_> {
     async fn set_on(

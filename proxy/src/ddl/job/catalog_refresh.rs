@@ -1,7 +1,6 @@
 //! Refreshes the catalog's definitions of tables that a statement changes indirectly: through a trigger,
 //! through the parent table of a foreign key, or as views of a table.
 
-use super::epoch_barrier::WARNING_CODE;
 use super::progress::ActiveJob;
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
@@ -102,7 +101,7 @@ impl DdlExecutor<'_> {
             let text = format!(
                 "the DDL was applied, but the catalog is outdated; run `shardctl table refresh`: {why}"
             );
-            self.notes.warn(WARNING_CODE, text);
+            self.notes.add_warning(text);
         }
     }
 

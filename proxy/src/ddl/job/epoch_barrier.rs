@@ -9,8 +9,6 @@ use std::time::Duration;
 
 /// The `lock_wait_timeout` of a session that has not set it, in seconds; MariaDB's default.
 const LOCK_WAIT_S: u64 = 86_400;
-/// ER_UNKNOWN_ERROR: servers have no warning code for a lagging proxy.
-pub(crate) const WARNING_CODE: &str = "1105";
 
 impl DdlExecutor<'_> {
     /// Waits until every proxy plans with this epoch and no statement on `objects` uses an older one. The
@@ -60,7 +58,7 @@ impl DdlExecutor<'_> {
         tracing::warn!(%why, epoch, "a proxy has not received a schema change");
         let text =
             format!("the change was applied, but not all proxies have received it yet: {why}");
-        self.notes.warn(WARNING_CODE, text);
+        self.notes.add_warning(text);
     }
 
     /// Runs the barrier, waiting up to `statements` for older statements on `objects`.

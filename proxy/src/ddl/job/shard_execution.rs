@@ -6,7 +6,7 @@ use crate::exec::Run;
 use crate::registry::Kill;
 use crate::session::ExecError;
 use crate::session::cancellation::StatementCanceller;
-use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::diagnostics::{Diagnostics, with_warnings};
 use catalog::ShardId;
 use errors::AvailabilityError;
 use shard::{ConnClass, Login, ServerConn, ShardError};
@@ -23,18 +23,6 @@ const RETRY_PAUSE_MIN: Duration = Duration::from_secs(1);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(16);
 /// How often such a pause checks for KILL.
 const KILL_POLL: Duration = Duration::from_millis(50);
-
-/// Pairs an OK packet with its warnings, fetching them if there are any.
-async fn attach_warnings(
-    conn: &mut ServerConn,
-    ok: OkPacket,
-) -> Result<(OkPacket, Diagnostics), ShardError> {
-    let warnings = match ok.warnings {
-        0 => Diagnostics::default(),
-        _ => diagnostics::fetch(conn).await?,
-    };
-    Ok((ok, warnings))
-}
 
 /// A shard's response to a DDL statement, with its warnings.
 pub(crate) type ShardResponse = Result<(OkPacket, Diagnostics), ShardError>;
@@ -75,14 +63,16 @@ impl DdlExecutor<'_> {
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(login, self.client.class, fresh, 1).await?;
         conn.assign_to(login, self.client.info.id);
-        let (settings, database) = (
-            self.client.settings.all.clone(),
-            self.client.database.on_servers(),
-        );
-        match conn.use_session(&settings, database).await {
+        self.apply_session(&mut conn).await?;
+        Ok(conn)
+    }
+
+    async fn apply_session(&self, conn: &mut ServerConn) -> Result<(), ShardError> {
+        let database = self.client.database.on_servers();
+        match conn.use_session(&self.client.settings.all, database).await {
             // The current database is the one being created: run without it.
-            Err(ShardError::Server { err, .. }) if err.code == 1049 => Ok(conn),
-            done => done.map(|()| conn),
+            Err(ShardError::Server { err, .. }) if err.code == 1049 => Ok(()),
+            done => done,
         }
     }
 
@@ -106,7 +96,7 @@ impl DdlExecutor<'_> {
                 {
                     pause = (pause * 2).min(RETRY_PAUSE_MAX)
                 }
-                response => return attach_warnings(conn, response?.ok.unwrap_or_default()).await,
+                response => return with_warnings(conn, response?.ok).await,
             }
         }
     }
@@ -283,30 +273,17 @@ impl DdlExecutor<'_> {
             return done;
         }
         let pool = self.worker.pool(shard)?;
-        let mut lease = pool
-            .lease(
-                self.client.class,
-                &self.client.settings.all,
-                self.client.database.on_servers(),
-            )
-            .await?;
-        let settings = self.client.settings.all.clone();
+        let settings = &self.client.settings.all;
+        let database = self.client.database.on_servers();
+        let mut lease = pool.lease(self.client.class, settings, database).await?;
         let conn = lease.conn()?;
-        match conn
-            .use_session(&settings, self.client.database.on_servers())
-            .await
-        {
-            Ok(()) => {}
-            // The current database is the one being created: run without it.
-            Err(ShardError::Server { err, .. }) if err.code == 1049 => {}
-            Err(e) => return Err(e),
-        }
+        self.apply_session(conn).await?;
         self.plan_clock(conn);
         let ending = cancel_on.on(pool.login.with_account(conn.class.account), conn.thread_id);
         let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
         // DROP DATABASE may have dropped the current database.
         conn.dirty |= response.is_err();
-        let done = attach_warnings(conn, response?.ok.unwrap_or_default()).await;
+        let done = with_warnings(conn, response?.ok).await;
         self.sync_user_variables(conn).await;
         conn.dirty |= self.has_query;
         done
@@ -351,6 +328,6 @@ impl DdlExecutor<'_> {
         }
         let ending = cancel_on.on(login, conn.thread_id);
         let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
-        attach_warnings(conn, response?.ok.unwrap_or_default()).await
+        with_warnings(conn, response?.ok).await
     }
 }

@@ -3,7 +3,6 @@
 //! makes the proxy route or refuse their calls, and views become gathered views.
 
 use crate::ddl::DdlExecutor;
-use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::ddl::job::progress::ActiveJob;
 use crate::session::ExecError;
 use catalog::job::Effect;
@@ -87,7 +86,7 @@ impl DdlExecutor<'_> {
              got another sharding key. Run CREATE OR REPLACE VIEW to let the shards evaluate it again",
             view.name
         );
-        self.notes.warn(WARNING_CODE, text);
+        self.notes.add_warning(text);
         Ok(())
     }
 

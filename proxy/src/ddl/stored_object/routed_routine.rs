@@ -3,7 +3,6 @@
 //! The catalog first marks the routine as changing, which stops its calls. The statement then runs on the
 //! default shard, and whatever that shard has afterwards is copied to the others and to the catalog.
 
-use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
@@ -213,7 +212,7 @@ impl DdlExecutor<'_> {
                 Err(_) if was_refused() => {}
                 Err(why) => {
                     let text = format!("the {id} can no longer be called: it {why}");
-                    self.notes.warn(WARNING_CODE, text);
+                    self.notes.add_warning(text);
                 }
             }
         }

@@ -3,7 +3,6 @@
 //! (docs/decisions/auto-increment.md).
 
 use crate::ddl::DdlExecutor;
-use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::ddl::job::ownership::message;
 use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
@@ -102,7 +101,7 @@ impl DdlExecutor<'_> {
                  ALTER TABLE of its own, without LOCK TABLES. Tables on PostgreSQL keep their value",
                 table.name
             );
-            self.notes.warn(WARNING_CODE, text);
+            self.notes.add_warning(text);
         }
         Ok(())
     }

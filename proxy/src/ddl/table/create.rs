@@ -214,8 +214,7 @@ impl DdlExecutor<'_> {
         }
         for why in rebalance::preflight::job_checks::definition_obstacles(table) {
             let text = format!("The table cannot be resharded later. {why}");
-            self.notes
-                .warn(crate::ddl::job::epoch_barrier::WARNING_CODE, text);
+            self.notes.add_warning(text);
         }
     }
 

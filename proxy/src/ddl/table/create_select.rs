@@ -3,8 +3,8 @@
 
 use super::create_select_job::PendingTable;
 use crate::ddl::DdlExecutor;
-use crate::exec;
 use crate::exec::Run;
+use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
 use crate::exec::read::gather::result_metadata;
 use crate::exec::session_state::statement_variables::run_with_variables;
@@ -21,7 +21,7 @@ use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
 use sql::insert::InsertVerb;
 use sql::splice::{Splices, excerpt, without_version_delimiters};
-use sql::{LexMode, Lexed, TokenRange};
+use sql::{LexMode, TokenRange};
 use std::borrow::Cow;
 use wire::reply::OkPacket;
 
@@ -264,10 +264,7 @@ async fn fill(s: &mut Session, parts: &CreateSelect, columns: &str, run: Run<'_>
         .text(&parts.name.quoted(), columns, "")
         .into_bytes();
     insert.extend_from_slice(&without_parentheses(parts, run));
-    with_plan(s, &insert, run, async |s, run| {
-        Box::pin(statement::run(s, run)).await
-    })
-    .await
+    statement::run_substitute(s, &insert, run).await
 }
 
 /// Returns the query, without enclosing parentheses if it starts with WITH: MariaDB accepts those only in
@@ -339,20 +336,8 @@ async fn with_plan<T>(
     run: Run<'_>,
     work: impl AsyncFnOnce(&mut Session, Run<'_>) -> Result<T, ExecError>,
 ) -> Result<T, ExecError> {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    let mut lexed = Lexed::default();
-    let read = lexed.read(text, mode, flavor);
-    read.map_err(Refusal::syntax)?;
-    let catalog = s.client.catalog(&s.worker);
-    let plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
-    let inner = Run {
-        text,
-        lexed: &lexed,
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
-    let done = work(s, inner).await;
+    let planned = PlannedText::current(s, text)?;
+    let done = work(s, planned.in_place_of(run)).await;
     // Attribute the work to the statement that the client sent.
     s.client.set_plan(run.plan);
     done

@@ -143,10 +143,7 @@ impl DdlExecutor<'_> {
         let is_gone = matches!(dropped, Ok(Ok(())));
         if !is_gone {
             let text = "cannot drop the incomplete table on all shards; drop it there manually";
-            self.notes.warn(
-                crate::ddl::job::epoch_barrier::WARNING_CODE,
-                text.to_string(),
-            );
+            self.notes.add_warning(text.to_string());
         }
         is_gone
     }
@@ -166,15 +163,12 @@ impl PendingTable {
             // A table with a DDL job has no undo log. It needs none: partial contents are never visible.
             s.client.transactions.mode = Some(TransactionMode::BestEffort);
         }
-        let mark = s.io.mark();
         let mut done = rows(s).await;
         let succeeded =
             |done: &ExecResult| done.as_ref().is_ok_and(|outcome| outcome.error.is_none());
         if succeeded(&done)
             && let Err(stop) = self.finish(s).await
         {
-            // Discard the OK packet that is already queued.
-            s.io.rewind(mark);
             done = Err(stop);
         }
         s.client.transactions.mode = original_mode;

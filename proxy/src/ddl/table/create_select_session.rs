@@ -98,7 +98,7 @@ async fn run_query(
         .await?;
     branch.pins.temporary_tables = true;
     branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
-    let ok = leased::run_internal(s, owner, text)
+    let ok = leased::run_command(s, owner, async |conn| conn.run(text).await)
         .await
         .map(|a| a.ok.unwrap_or_default());
     let warnings = diagnostics::fetch(s.branches.held(owner)?.idle_conn()?).await?;
@@ -141,7 +141,7 @@ async fn copy(
         }
         // With autocommit off, the copy has started a transaction.
         s.branches.release_idle();
-        Ok(Outcome::nothing())
+        Ok(Outcome::quiet())
     };
     pending.fill(s, rows).await
 }

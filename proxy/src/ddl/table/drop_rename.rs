@@ -2,7 +2,6 @@
 
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::catalog_refresh::child_tables;
-use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::ddl::job::progress::exchanges_names;
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -292,7 +291,7 @@ impl DdlExecutor<'_> {
                 table.placement.kind()
             );
             tracing::warn!(table = %name, "a renamed table does not follow the sharding rule for its name");
-            self.notes.warn(WARNING_CODE, text);
+            self.notes.add_warning(text);
         }
     }
 

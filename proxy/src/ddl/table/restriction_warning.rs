@@ -1,7 +1,6 @@
 //! Warns of a table that mode `compensating` restricts, before a transaction meets the refusal.
 
 use crate::ddl::DdlExecutor;
-use crate::ddl::job::epoch_barrier::WARNING_CODE;
 use crate::exec::Run;
 use catalog::{ShardId, TableName};
 use sql::cursor::Cursor;
@@ -17,7 +16,7 @@ impl DdlExecutor<'_> {
     /// Adds a warning if the table that `ddl` has created or altered is restricted.
     pub(crate) async fn warn_if_restricted(&mut self, ddl: &Ddl, run: Run<'_>) {
         if let Some(text) = self.restriction_warning(ddl, run).await {
-            self.notes.warn(WARNING_CODE, text);
+            self.notes.add_warning(text);
         }
     }
 

@@ -7,7 +7,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::session_state::temporary_tables::{definition, existing_tables, owning_shards};
 use crate::exec::transaction::control;
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
 use router::plan::ddl::text::NewTable;
@@ -32,15 +32,18 @@ async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecErr
 }
 
 /// Runs a statement that involves temporary tables; `None` if it involves none.
-pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<ExecResult> {
-    let shard = match shard_of(s, ddl).await {
-        Ok(shard) => shard?,
-        Err(stop) => return Some(Err(stop)),
+pub(crate) async fn run(
+    s: &mut Session,
+    ddl: &Ddl,
+    run: Run<'_>,
+) -> Result<Option<Outcome>, ExecError> {
+    let Some(shard) = shard_of(s, ddl).await? else {
+        return Ok(None);
     };
-    let done = match ddl {
+    match ddl {
         Ddl::DropTable {
             temporary: true, ..
-        } => return Some(leased::run(s, shard, None, run).await),
+        } => leased::run(s, shard, None, run).await.map(Some),
         Ddl::DropTable { tables, .. } => run_if_temporary(s, shard, tables.iter(), ddl, run).await,
         // MySQL's RENAME TABLE applies to permanent tables only.
         Ddl::RenameTable { pairs, .. } if s.worker.flavor.get().mariadb => {
@@ -56,12 +59,7 @@ pub(crate) async fn run(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<Exec
         Ddl::CreateView { .. } => reject_temporary_use(s, shard, run)
             .await
             .and_then(|refusal| refusal.map_or(Ok(None), Err)),
-        _ => return None,
-    };
-    match done {
-        Ok(None) => None,
-        Ok(Some(done)) => Some(done),
-        Err(stop) => Some(Err(stop)),
+        _ => Ok(None),
     }
 }
 
@@ -71,7 +69,7 @@ async fn run_if_temporary<'t>(
     tables: impl Iterator<Item = &'t ObjectName>,
     ddl: &Ddl,
     run: Run<'_>,
-) -> Result<Option<ExecResult>, ExecError> {
+) -> Result<Option<Outcome>, ExecError> {
     let (mut temporary, mut permanent) = (Vec::new(), Vec::new());
     for table in tables {
         match definition(s, shard, table).await? {
@@ -90,7 +88,7 @@ async fn run_if_temporary<'t>(
     }
     control::commit_all(s).await?;
     if permanent.is_empty() {
-        return Ok(Some(leased::run(s, shard, None, run).await));
+        return Ok(Some(leased::run(s, shard, None, run).await?));
     }
     let Ddl::DropTable { if_exists, .. } = ddl else {
         return Err(DdlError::TemporaryTableShard.into());
@@ -102,7 +100,7 @@ async fn run_if_temporary<'t>(
     let names: Vec<_> = temporary.iter().map(|t| t.quoted()).collect();
     let conn = s.branches.held(shard)?.conn()?;
     conn.drop_temporary_tables(&names).await?;
-    Ok(Some(Ok(crate::ddl::send_ok(s, ok, notes, run))))
+    Ok(Some(crate::ddl::send_ok(s, ok, notes, run)))
 }
 
 /// Creates a permanent table from a temporary one. LIKE is expanded to the full definition; rows can be
@@ -112,13 +110,13 @@ async fn create_from_temporary(
     shard: ShardId,
     t: &CreateTable,
     run: Run<'_>,
-) -> Result<Option<ExecResult>, ExecError> {
+) -> Result<Option<Outcome>, ExecError> {
     let Some(like) = &t.like else {
         if t.query.is_some()
             && let Some(refusal) = reject_temporary_use(s, shard, run).await?
         {
             let created = Box::pin(create_select_session::run(s, t, shard, run)).await;
-            return created.map(Some).ok_or(refusal);
+            return created.ok_or(refusal)?.map(Some);
         }
         return Ok(None);
     };
@@ -147,7 +145,7 @@ async fn create_from_temporary(
     let text = new.text(&t.table.quoted(), &definition);
     control::commit_all(s).await?;
     let (ok, notes) = create_select::create(s, &text, run).await?;
-    Ok(Some(Ok(crate::ddl::send_ok(s, ok, notes, run))))
+    Ok(Some(crate::ddl::send_ok(s, ok, notes, run)))
 }
 
 /// Returns an error if the statement uses a temporary table, which other connections cannot see.

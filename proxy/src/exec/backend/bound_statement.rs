@@ -12,8 +12,12 @@ use std::rc::Rc;
 use wire::command::execute::{BoundParam, ParamList, locate_params};
 
 /// A prepared statement with the parameters of one execution.
+#[derive(Clone)]
 pub(crate) struct BoundStatement<'a> {
-    pub statement: &'a ClientStatement,
+    /// The client's statement, which keeps the cursor if one is requested.
+    pub cursor_owner: Option<&'a ClientStatement>,
+    /// The statement's text, or one that replaces it for this execution.
+    pub text: Rc<[u8]>,
     /// The location of each parameter in `values`.
     pub params: SmallVec<[BoundParam; 8]>,
     /// The parameters as routing arguments.
@@ -33,79 +37,57 @@ pub(crate) struct BoundStatement<'a> {
     pub key: u64,
 }
 
-impl BoundStatement<'_> {
-    /// Binds a one-off statement that has no parameters.
-    pub(crate) fn without_params(statement: &ClientStatement) -> BoundStatement<'_> {
-        BoundStatement {
-            statement,
-            params: SmallVec::new(),
-            refs: Vec::new(),
-            nulls: &[],
-            values: &[],
-            types: Vec::new(),
-            long: Vec::new(),
-            flags: 0,
-            has_declined_cursor: false,
-            key: ONCE,
-        }
-    }
-
-    /// Returns the request for the unchanged execution.
-    pub(crate) fn request(&self) -> Request {
-        self.execution(self.statement.text.clone(), self.key, self.flags)
-    }
-
-    /// Binds the same values to a one-off statement that replaces this one. Never opens a cursor.
-    pub(crate) fn for_substitute<'b>(
-        &'b self,
-        statement: &'b ClientStatement,
-    ) -> BoundStatement<'b> {
-        BoundStatement {
-            statement,
-            params: self.params.clone(),
-            refs: self.refs.clone(),
-            nulls: self.nulls,
-            values: self.values,
-            types: self.types.clone(),
-            long: self.long.clone(),
-            flags: 0,
-            has_declined_cursor: self.has_declined_cursor,
-            key: ONCE,
-        }
-    }
-
-    /// Like [`Self::for_substitute`], for a statement that has only the parameters in `numbers`, as collected
-    /// by [`Self::copy_param`].
-    pub(crate) fn with_param_subset<'b>(
-        &'b self,
-        statement: &'b ClientStatement,
-        numbers: &[u16],
-        (nulls, types, values, long): (&'b [u8], Vec<u8>, &'b [u8], LongData),
-    ) -> Option<BoundStatement<'b>> {
+impl<'a> BoundStatement<'a> {
+    /// Locates the parameters of an execution without a cursor, which is not cached until it gets a key.
+    pub(crate) fn new(
+        text: Rc<[u8]>,
+        nulls: &'a [u8],
+        types: Vec<u8>,
+        values: &'a [u8],
+        long: LongData,
+    ) -> Result<Self, wire::Malformed> {
         let is_long = |i: usize| long_value(&long, i).is_some();
-        let refs = numbers
-            .iter()
-            .map(|n| self.refs.get(usize::from(*n)).copied());
-        Some(BoundStatement {
-            statement,
-            params: locate_params(nulls, &types, values, is_long).ok()?,
-            refs: refs.collect::<Option<_>>()?,
+        let params = locate_params(nulls, &types, values, is_long)?;
+        let mut refs = Vec::with_capacity(params.len());
+        for param in &params {
+            refs.push(param.value(values)?.into());
+        }
+        Ok(Self {
+            cursor_owner: None,
+            text,
+            params,
+            refs,
             nulls,
             values,
             types,
             long,
             flags: 0,
-            has_declined_cursor: self.has_declined_cursor,
+            has_declined_cursor: false,
             key: ONCE,
         })
+    }
+
+    /// Returns the request for the unchanged execution.
+    pub(crate) fn request(&self) -> Request {
+        self.execution(self.text.clone(), self.key, self.flags)
+    }
+
+    /// Binds the same values to a one-off text that replaces the statement. Never opens a cursor.
+    pub(crate) fn for_substitute(&self, text: &[u8]) -> Self {
+        Self {
+            text: text.into(),
+            flags: 0,
+            key: ONCE,
+            ..self.clone()
+        }
     }
 
     /// Returns the same execution with its cursor request declined.
     pub(crate) fn without_cursor(&self) -> BoundStatement<'_> {
         BoundStatement {
-            key: self.key,
+            flags: 0,
             has_declined_cursor: true,
-            ..self.for_substitute(self.statement)
+            ..self.clone()
         }
     }
 

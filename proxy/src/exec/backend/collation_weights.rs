@@ -56,10 +56,8 @@ async fn fetch_weights(
     collation: &str,
     texts: &[Box<[u8]>],
 ) -> Result<Vec<CanonicalForm>, ExecError> {
-    let pool = worker.ready_pool(shard).await?;
-    let mut lease = pool.lease(Default::default(), &worker.fresh, None).await?;
+    let mut lease = worker.own_lease(shard).await?;
     let conn = lease.conn()?;
-    conn.plan_session(&worker.fresh, None);
     if let Some(zone) = SessionZone::of_cache_key(collation) {
         let offsets = conn.utc_offsets(zone, texts).await?.into_iter();
         return Ok(offsets

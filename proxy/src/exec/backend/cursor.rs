@@ -1,7 +1,6 @@
 //! Server-side cursors. A cursor lives on one connection, which stays pinned to the session until the cursor
 //! is closed.
 
-use super::bound_statement::BoundStatement;
 use crate::epoch_tracker::EpochGuard;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, Session};
@@ -10,7 +9,8 @@ use catalog::ShardId;
 /// Records the cursor that an execution opened on a shard, or that it opened none (`uses` is `None`).
 pub(crate) fn note_cursor(
     s: &mut Session,
-    bound: &BoundStatement<'_>,
+    statement: &ClientStatement,
+    key: u64,
     shard: ShardId,
     uses: Option<EpochGuard>,
 ) -> Result<(), ExecError> {
@@ -18,12 +18,12 @@ pub(crate) fn note_cursor(
     let branch = s.branches.get(shard).filter(|_| open);
     let id = match branch {
         // The cursor takes ownership of its statement: cache eviction or another execution would close it.
-        Some(branch) => branch.conn()?.prepared.take(bound.key),
+        Some(branch) => branch.conn()?.prepared.take(key),
         None => None,
     };
-    bound.statement.cursor.set(id.map(|id| (shard, id)));
+    statement.cursor.set(id.map(|id| (shard, id)));
     let uses = uses.filter(|_| id.is_some());
-    bound.statement.cursor_epoch.set(uses);
+    statement.cursor_epoch.set(uses);
     if id.is_none() {
         unpin(s, shard);
     }

@@ -9,8 +9,10 @@ use super::request::{Request, prepare_each};
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, state_changes, user_variables};
 use crate::metrics::count;
+use crate::registry::SessionInfo;
 use crate::session::cancellation::{StatementCanceller, cancellable, spawn_kill};
-use crate::session::outcome::{Conditions, Path};
+use crate::session::client_io::ClientIo;
+use crate::session::outcome::Conditions;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, diagnostics};
 use crate::worker::lock_waits;
@@ -19,13 +21,13 @@ use errors::{AvailabilityError, WriteError};
 use router::parse::statement_flags::StoredCalls;
 use router::plan::Pin;
 use router::{Plan, StatementFlags};
-use shard::ShardError;
-use shard::conn::ServerResponse;
+use shard::{ServerConn, ShardError, ShardPool, TextRow};
 use std::time::Instant;
 use wire::caps::{
     CLIENT_LOCAL_FILES, SERVER_STATUS_CURSOR_EXISTS, SERVER_STATUS_IN_TRANS,
     SERVER_STATUS_IN_TRANS_READONLY,
 };
+use wire::column::ResultColumn;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 use wire::resultset::ResultSet;
@@ -49,12 +51,16 @@ pub(crate) async fn run(
 pub(crate) async fn write(
     s: &mut Session,
     shard: ShardId,
-    (request, options): (&Request, RelayOptions<'_>),
+    request: &Request,
     run: Run<'_>,
-) -> Result<(Outcome, ResponseInfo), ExecError> {
+) -> ExecResult {
     let mut flags = run.plan.flags;
     let writes = std::mem::take(&mut flags.writes_user_variables);
-    let done = exchange(s, shard, request, flags, options).await?;
+    let options = RelayOptions {
+        status_set: run.more,
+        ..Default::default()
+    };
+    let (done, _) = exchange(s, shard, request, flags, options).await?;
     if writes && !flags.stored_code {
         Box::pin(sync_assigned(s, shard, run)).await?;
     }
@@ -100,7 +106,8 @@ pub(crate) async fn run_request(
             && (pin.is_some() || matches!(run.plan.plan, Plan::Local(_) | Plan::Ddl(_))),
         ..Default::default()
     };
-    match run.bound.filter(|_| run.wants_cursor()) {
+    let cursor = run.bound.filter(|_| run.wants_cursor());
+    match cursor.and_then(|bound| Some((bound.cursor_owner?, bound.key))) {
         None => {
             let (mut outcome, end) = exchange(s, shard, &request, flags, options).await?;
             outcome.insert_id = outcome.insert_id.filter(|_| !keeps_id);
@@ -114,12 +121,10 @@ pub(crate) async fn run_request(
             }
             Ok(outcome)
         }
-        Some(bound) => {
-            close_cursor(s, bound.statement);
+        Some((statement, key)) => {
+            close_cursor(s, statement);
             let variables = flags.reads_user_variables || flags.stored_code;
-            let (worker, client) = (&s.worker, &s.client);
-            let acquired = s.branches.acquire_to_read(worker, client, shard, variables);
-            let pins = &mut acquired.await?.pins;
+            let pins = &mut s.acquire_to_read(shard, variables).await?.pins;
             pins.cursor = true;
             // Rows fetched later may assign more variables.
             pins.user_variables |= assigned;
@@ -130,7 +135,7 @@ pub(crate) async fn run_request(
             let (outcome, end) = exchange(s, shard, &request, flags, options).await?;
             let open = outcome.error.is_none() && end.status & SERVER_STATUS_CURSOR_EXISTS != 0;
             let uses = open.then(|| run.track_catalog_use(s));
-            note_cursor(s, bound, shard, uses)?;
+            note_cursor(s, statement, key, shard, uses)?;
             Ok(outcome)
         }
     }
@@ -181,50 +186,41 @@ pub(crate) async fn exchange(
     request: &Request,
     flags: StatementFlags,
     mut options: RelayOptions<'_>,
-) -> Result<(Outcome, ResponseInfo), ExecError> {
+) -> Result<(Outcome, RelayEnd), ExecError> {
     if let Err(err) = send(s, shard, request, (flags, None)).await? {
-        let autocommit = s.client.settings.autocommit;
-        s.branches.check_after_error(shard, autocommit).await;
+        s.check_after_error(&[shard]).await;
         return Err(ExecError::Server(err));
     }
     let (started, pool) = (Instant::now(), s.branches.held(shard)?.lease.pool().clone());
     let known_effects = options.known_effects;
-    options.holds_ok_without_id = insert_id::may_be_lost(flags);
     options.may_write = !flags.changes_nothing;
     let mut end = relay_on(s, shard, options).await?;
     if known_effects {
         s.branches.held(shard)?.conn()?.mark_state_known();
     }
-    let micros = started.elapsed().as_micros() as u64;
-    pool.leased_latency.note(micros as f64);
-    let mut response = ResponseInfo {
-        micros,
-        bytes: end.bytes,
-        warnings: end.warnings,
-        status: end.status,
-        affected: end.ok.as_ref().map(|ok| ok.affected_rows),
-        insert_id: end.ok.as_ref().map_or(0, |ok| ok.last_insert_id),
-    };
-    let (in_transaction, held_ok) = (s.branches.in_transaction(), end.held_ok.take());
-    let applied = apply_response(s, shard, end, flags).await;
-    let mut outcome = after_response(s, in_transaction, applied)?;
-    if let Some(outcome) = &mut outcome {
-        outcome.insert_id = insert_id::evaluated(outcome.insert_id);
+    end.micros = started.elapsed().as_micros() as u64;
+    pool.leased_latency.note(end.micros as f64);
+    let in_transaction = s.branches.in_transaction();
+    let applied = apply_response(s, shard, &end, flags).await;
+    let applied = after_response(s, in_transaction, applied)?;
+    let is_lost = applied.is_none();
+    let mut outcome = applied.unwrap_or_else(|| end.outcome());
+    outcome.insert_id = insert_id::evaluated(outcome.insert_id);
+    if let Some(ok) = &mut outcome.ok
+        && ok.last_insert_id == 0
+        && insert_id::may_be_lost(flags)
+    {
+        if is_lost {
+            // The statement has succeeded, but its id is unknown.
+            return Err(AvailabilityError::Disconnected.into());
+        }
+        ok.last_insert_id = outcome.insert_id.unwrap_or(0);
     }
-    if let Some(mut ok) = held_ok {
-        // The statement has succeeded, but its id is unknown.
-        let id = outcome
-            .as_ref()
-            .ok_or(AvailabilityError::Disconnected)?
-            .insert_id;
-        (ok.last_insert_id, response.insert_id) = (id.unwrap_or(0), id.unwrap_or(0));
-        s.io.put_ok(&ok);
-    }
-    Ok((outcome.unwrap_or_else(Outcome::nothing), response))
+    Ok((outcome, end))
 }
 
-/// Handles a failure after the response was relayed: the client would take an error for the response to its
-/// next statement. If a transaction was lost, that statement reports it.
+/// Handles a failure after the shard has responded. The response stands, because the statement may have
+/// committed. If a transaction was lost, the next statement reports it.
 fn after_response<T>(
     s: &mut Session,
     in_transaction: bool,
@@ -232,9 +228,7 @@ fn after_response<T>(
 ) -> Result<Option<T>, ExecError> {
     let cause = match done {
         Ok(done) => return Ok(Some(done)),
-        Err(ExecError::Gone) => return Err(ExecError::Gone),
-        Err(ExecError::Server(err)) => err.message,
-        Err(ExecError::Error(error)) => error.to_string(),
+        Err(error) => error.into_message()?,
     };
     tracing::warn!(cause, "shard failed after its response was relayed");
     if in_transaction {
@@ -243,21 +237,12 @@ fn after_response<T>(
     Ok(None)
 }
 
-/// Runs internal SQL for a client on the session's existing connection to a shard. There is no timeout, but
+/// Runs a command for a client on the session's existing connection to a shard. There is no timeout, but
 /// KILL and a client disconnect cancel it.
-pub(crate) async fn run_internal(
-    s: &mut Session,
-    shard: ShardId,
-    sql: &str,
-) -> Result<ServerResponse, ShardError> {
-    run_command(s, shard, async |conn| conn.run(sql).await).await
-}
-
-/// Like [`run_internal`], for a server command.
 pub(crate) async fn run_command<T>(
     s: &mut Session,
     shard: ShardId,
-    command: impl AsyncFnOnce(&mut shard::ServerConn) -> Result<T, ShardError>,
+    command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ShardError> {
     let (io, info) = (&s.io, &s.client.info);
     let lost = || ShardError::from(AvailabilityError::Disconnected);
@@ -268,32 +253,55 @@ pub(crate) async fn run_command<T>(
     ending.wait(io, info, command(conn)).await
 }
 
-/// Runs a read-only internal query, acquiring a connection if needed, and returns its rows as strings.
+/// Like [`run_command`], for a read-only command. Acquires the connection, and aborts the transaction if it
+/// is lost.
+pub(crate) async fn ask<T>(
+    s: &mut Session,
+    shard: ShardId,
+    command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+) -> Result<T, ExecError> {
+    s.acquire_to_read(shard, false).await?;
+    match run_command(s, shard, command).await {
+        Ok(answer) => Ok(answer),
+        Err(error) => Err(s.branches.abort_unless_server(error).await),
+    }
+}
+
+/// Runs a query on `conn`, and returns its whole result.
+pub(crate) async fn result_of(
+    conn: &mut ServerConn,
+    text: &[u8],
+) -> Result<TextResult, ShardError> {
+    conn.query(text).await?;
+    conn.read_result().await?.rows().map_err(|e| conn.broken(e))
+}
+
+/// The columns and rows of a text protocol result.
+pub(crate) type TextResult = (Vec<ResultColumn>, Vec<TextRow>);
+
+/// Converts the values of a result to strings, replacing what is not UTF-8.
+pub(crate) fn decode_lossy((columns, rows): TextResult) -> ResultSet {
+    let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
+    let row = |row: TextRow| row.into_iter().map(text).collect();
+    ResultSet {
+        columns,
+        rows: rows.into_iter().map(row).collect(),
+        warnings: 0,
+    }
+}
+
+/// Runs a read-only internal query, and returns its rows as strings.
 pub(crate) async fn query_rows(
     s: &mut Session,
     shard: ShardId,
     sql: &str,
 ) -> Result<ResultSet, ExecError> {
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, false);
-    acquired.await?;
-    let response = run_internal(s, shard, sql).await;
-    let conn = s.branches.held(shard)?.conn()?;
-    conn.note_possible_locks();
-    let (columns, rows) = match response.and_then(|a| a.rows().map_err(|e| conn.broken(e))) {
-        Ok(result) => result,
-        Err(e) => return Err(s.branches.abort_unless_server(e).await),
+    let query = async |conn: &mut ServerConn| {
+        let result = result_of(conn, sql.as_bytes()).await;
+        conn.note_possible_locks();
+        result
     };
-    let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
-    let rows = rows
-        .into_iter()
-        .map(|row| row.into_iter().map(text).collect());
-    Ok(ResultSet {
-        columns,
-        rows: rows.collect(),
-        warnings: 0,
-    })
+    ask(s, shard, query).await.map(decode_lossy)
 }
 
 /// Opens the transaction's branch on every shard before a cross-shard read, so that a failure on one shard
@@ -406,22 +414,6 @@ pub(crate) async fn send(
     cancellable(worker, &s.io, &client.info, queued).await?
 }
 
-/// A summary of a shard's response, for the sender of the request.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ResponseInfo {
-    /// Time from sending the request to the end of the response.
-    pub micros: u64,
-    /// Total size of the response.
-    pub bytes: usize,
-    pub warnings: u16,
-    /// The final status flags.
-    pub status: u16,
-    /// Affected rows, if the response was an OK packet.
-    pub affected: Option<u64>,
-    /// The insert id of the OK packet, or 0.
-    pub insert_id: u64,
-}
-
 /// Relays the pending response on a shard's connection to the sink.
 pub(crate) async fn relay_on(
     s: &mut Session,
@@ -488,34 +480,38 @@ pub(crate) async fn relay_on(
     }
 }
 
-/// Converts a relay failure on a connection outside any transaction into the client's error.
-pub(crate) fn relay_failed(e: RelayError, conn: &mut shard::ServerConn) -> ExecError {
-    conn.dirty = true;
-    match e {
-        RelayError::Shard {
-            error,
-            resumable: true,
-        } => error.into(),
-        _ => ExecError::Gone,
-    }
+/// Relays the pending response of a connection that is not one of the session's branches.
+pub(crate) async fn relay_aside(
+    io: &mut ClientIo,
+    conn: &mut ServerConn,
+    info: &SessionInfo,
+    options: RelayOptions<'_>,
+    pool: &ShardPool,
+) -> Result<RelayEnd, ExecError> {
+    let relayed = relay(io, conn, info, options, pool).await;
+    conn.dirty |= relayed.is_err();
+    relayed.map_err(|failure| match failure {
+        RelayError::Shard { error, resumable } if resumable => error.into(),
+        RelayError::Shard { .. } => ExecError::Gone,
+        RelayError::Gone => {
+            // The server does not notice that the client has disconnected.
+            spawn_kill(pool.login.with_account(conn.class.account), conn.thread_id);
+            ExecError::Gone
+        }
+    })
 }
 
 /// Updates the session from a relayed response and builds the statement's outcome.
 pub(crate) async fn apply_response(
     s: &mut Session,
     shard: ShardId,
-    end: RelayEnd,
+    end: &RelayEnd,
     flags: StatementFlags,
 ) -> ExecResult {
-    let mut outcome = Outcome {
-        path: Path::Exclusive,
-        bytes: end.bytes,
-        ..Default::default()
-    };
+    let mut outcome = end.outcome();
     outcome.shards.push(shard);
-    if let Some(err) = end.err {
+    if let Some(err) = &end.err {
         after_error(s, shard, err.code, flags).await;
-        outcome.error = Some(Box::new(err));
         if flags.stored_code
             && let Some(branch) = s.branches.get(shard)
             && branch.idle_conn().is_ok()
@@ -541,12 +537,7 @@ pub(crate) async fn apply_response(
         branch.conn()?.note_possible_locks();
     }
     if let Some(ok) = &end.ok {
-        outcome.row_count = Some(ok.affected_rows as i64);
         outcome.found_rows = found_into_variables(flags, ok.affected_rows);
-        outcome.insert_id = Some(ok.last_insert_id).filter(|id| *id != 0);
-    } else if end.has_columns {
-        outcome.row_count = Some(-1);
-        outcome.found_rows = Some(end.rows);
     }
     if flags.stored_code && end.ok.is_some() {
         // Read the values left by the routine's last statement.
@@ -554,25 +545,35 @@ pub(crate) async fn apply_response(
         outcome.insert_id = insert_id;
         outcome.found_rows = found_rows.filter(|_| end.has_columns);
     }
+    read_conditions(branch.conn()?, end, flags, &mut outcome).await?;
+    if insert_id::must_be_read(flags, end) {
+        // Query this last, because it changes the values read above.
+        let id = branch.conn()?.last_insert_id().await?;
+        outcome.insert_id = id.or(outcome.insert_id);
+    }
+    sync_session_state(s, shard, end, flags).await?;
+    Ok(outcome)
+}
+
+/// Adds the warnings of a successful statement to its outcome, or else the result of SQL_CALC_FOUND_ROWS.
+pub(crate) async fn read_conditions(
+    conn: &mut ServerConn,
+    end: &RelayEnd,
+    flags: StatementFlags,
+    outcome: &mut Outcome,
+) -> Result<(), ShardError> {
     outcome.conditions = match (flags.calc_found_rows, end.warnings) {
         (true, warnings) => {
             // Only this connection has the value, and only until its next statement.
-            let found = branch.conn()?.found_rows().await?;
-            outcome.found_rows = Some(found.unwrap_or(end.rows));
+            outcome.found_rows = Some(conn.found_rows().await?.unwrap_or(end.rows));
             outcome.rows_sent = Some(end.rows);
             Conditions::Unfetched(warnings)
         }
         (false, 0) if flags.keeps_conditions => Conditions::Unchanged,
         (false, 0) => Conditions::Cleared,
-        (false, _) => diagnostics::fetch(branch.conn()?).await?.into(),
+        (false, _) => diagnostics::fetch(conn).await?.into(),
     };
-    if insert_id::must_be_read(flags, &end) {
-        // Query this last, because it changes the values read above.
-        let id = branch.conn()?.last_insert_id().await?;
-        outcome.insert_id = id.or(outcome.insert_id);
-    }
-    sync_session_state(s, shard, &end, flags).await?;
-    Ok(outcome)
+    Ok(())
 }
 
 /// Reads back the session state that a successful statement has changed, or may have.
@@ -607,8 +608,7 @@ async fn after_error(s: &mut Session, shard: ShardId, code: u16, flags: Statemen
         // The storage engine has aborted the transaction, whatever the server reports.
         s.branches.rollback_all().await;
     }
-    let autocommit = s.client.settings.autocommit;
-    s.branches.check_after_error(shard, autocommit).await;
+    s.check_after_error(&[shard]).await;
 }
 
 /// Returns FOUND_ROWS() after `SELECT ... INTO @variable`, which is 0 without a table.

@@ -4,23 +4,19 @@ use crate::cached_plan::CachedPlan;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::metrics::count;
-use crate::registry::Kill;
 use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::replica_cache::ReadReplica;
 use catalog::{GrantLevel, Grants, Privilege, ShardId};
-use errors::SessionError;
 use router::{Access, QueryPlan};
 use shard::account::AccountId;
-use shard::net::Peek;
 use shard::pipeline::{SlotEnd, SlotEvent};
 use shard::prepared::ONCE;
 use shard::{ConnClass, Pipeline};
 use smallvec::smallvec;
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Poll;
 use wire::command::execute::Execution;
 use wire::command::{prepare, query};
 use wire::framer::Expect;
@@ -148,7 +144,7 @@ async fn run_prepared(
     plan: &CachedPlan,
     b: &BoundStatement<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let Some(id) = prepared_id(s, pipe, b.key, &b.statement.text).await? else {
+    let Some(id) = prepared_id(s, pipe, b.key, &b.text).await? else {
         return Ok(None);
     };
     let execution = Execution {
@@ -219,11 +215,12 @@ async fn submit(
     }
 }
 
-/// Returns the error in the session's slot, if it is the first packet.
+/// Returns the error in the session's slot, if it is the only packet.
 fn first_error(s: &Session) -> Option<ErrPacket> {
     let bytes = s.slot.bytes.borrow();
     let (_, payload, _) = wire::packet::split_packet(&bytes).ok()?;
-    let is_error = payload.first() == Some(&0xff);
+    let is_error =
+        payload.first() == Some(&0xff) && bytes.len() == wire::HEADER_LEN + payload.len();
     is_error.then(|| ErrPacket::decode(payload).ok())?
 }
 
@@ -256,7 +253,11 @@ fn finish(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome
     };
     if end.failed {
         match first_error(s) {
-            Some(err) => outcome.error = Some(Box::new(err)),
+            Some(err) => {
+                // The end of the statement sends it, with this sequence id.
+                s.io.seq = s.slot.bytes.take()[3];
+                outcome.error = Some(Box::new(err));
+            }
             None => outcome.conditions = Conditions::Unfetched(1),
         }
     }
@@ -266,37 +267,12 @@ fn finish(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome
 
 /// Waits for the slot's next event, a client disconnect or a KILL.
 async fn next_slot_event(s: &mut Session) -> Result<SlotEvent, ExecError> {
-    let (slot, io, info) = (&s.slot, &s.io, &s.client.info);
-    let event = poll_fn(|cx| {
-        if let Poll::Ready(event) = slot.poll_event(cx) {
-            return Poll::Ready(Some(event));
-        }
-        while io.stream.poll_event(cx).is_ready() {
-            match io.stream.peek() {
-                Some(Peek::Closed) => return Poll::Ready(None),
-                Some(Peek::Bytes) => break,
-                None => {}
-            }
-        }
-        info.register(cx.waker());
-        match info.kill_state() {
-            Kill::No => Poll::Pending,
-            _ => Poll::Ready(None),
-        }
-    })
-    .await;
-    match event {
-        Some(event) => Ok(event),
-        None => {
-            // The pending response is abandoned: leave the old slot to it.
-            s.slot = Rc::default();
-            count(&s.worker.shared.metrics.statements_cancelled);
-            match s.client.info.kill_state() {
-                Kill::Query => Err(SessionError::Interrupted.into()),
-                _ => Err(ExecError::Gone),
-            }
-        }
+    let event = s.cancellable(poll_fn(|cx| s.slot.poll_event(cx))).await;
+    if event.is_err() {
+        // The pending response is abandoned: leave the old slot to it.
+        s.slot = Rc::default();
     }
+    event
 }
 
 /// Returns the server's id for a statement on a pipelined connection, preparing it there if necessary.

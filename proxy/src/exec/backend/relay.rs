@@ -1,5 +1,5 @@
 //! Relays a shard's response to the client. Packets are forwarded undecoded; only those that end a result are
-//! inspected. Any other sink gets the response row by row.
+//! inspected. Any other sink gets the response row by row. A final OK or ERR packet is left to the caller.
 
 mod column_names;
 mod local_file;
@@ -13,7 +13,6 @@ use self::packets::{PassError, pass};
 use crate::registry::{Kill, SessionInfo};
 use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use errors::AvailabilityError;
-use shard::net::Peek;
 use shard::{ServerConn, ShardError, ShardPool};
 use std::future::poll_fn;
 use std::task::{Context, Poll};
@@ -37,6 +36,14 @@ pub(crate) enum RelayError {
     Gone,
 }
 
+impl RelayError {
+    /// A shard's failure while the client's stream is at a packet boundary.
+    fn resumable(error: ShardError) -> Self {
+        let resumable = true;
+        Self::Shard { error, resumable }
+    }
+}
+
 enum RelayStep {
     Done,
     Flush,
@@ -51,7 +58,6 @@ struct Relay<'a> {
     framer: Framer,
     options: RelayOptions<'a>,
     end: RelayEnd,
-    killed: bool,
     /// Offset of the shard's sequence ids from the client's.
     seq_shift: u8,
 }
@@ -82,21 +88,16 @@ pub(crate) async fn relay(
         framer,
         options,
         end,
-        killed: false,
         seq_shift,
     };
-    r.conn.flush().await.map_err(|error| RelayError::Shard {
-        error,
-        resumable: true,
-    })?;
+    r.conn.flush().await.map_err(RelayError::resumable)?;
     let is_client = r.options.sink.is_client();
     if is_client {
         r.pass_packets(pool).await?;
     } else {
         Box::pin(r.push_rows(pool)).await?;
     }
-    let mut end = r.end;
-    end.killed = r.killed;
+    let end = r.end;
     if end.err.is_none()
         && r.options.may_write
         && !r.conn.in_transaction
@@ -106,10 +107,7 @@ pub(crate) async fn relay(
         if is_client && r.options.part == Part::Whole {
             r.io.rewind(end.before_last_packet);
         }
-        return Err(RelayError::Shard {
-            error,
-            resumable: true,
-        });
+        return Err(RelayError::resumable(error));
     }
     Ok(end)
 }
@@ -167,21 +165,19 @@ impl Relay<'_> {
                 ..
             } = self;
             let read = conn.poll_read_with(cx, |buf| pass(io, framer, options, end, buf));
-            match read {
-                Poll::Ready(Ok(Ok(()))) => {}
-                Poll::Ready(Ok(Err(PassError::Gone))) => {
-                    return Poll::Ready(Err(RelayError::Gone));
-                }
-                Poll::Ready(Ok(Err(PassError::ColumnMismatch))) => {
+            let Poll::Ready(read) = read else {
+                return self.idle(cx);
+            };
+            let error = match read {
+                Ok(Ok(())) => continue,
+                Ok(Err(PassError::Gone)) => return Poll::Ready(Err(RelayError::Gone)),
+                Ok(Err(PassError::ColumnMismatch)) => {
                     return Poll::Ready(Err(self.column_mismatch()));
                 }
-                Poll::Ready(Ok(Err(PassError::Malformed(m)))) => {
-                    let error = self.conn.broken(m);
-                    return Poll::Ready(Err(self.failed(error)));
-                }
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(self.failed(error))),
-                Poll::Pending => return self.idle(cx),
-            }
+                Ok(Err(PassError::Malformed(m))) => self.conn.broken(m),
+                Err(error) => error,
+            };
+            return Poll::Ready(Err(self.failed(error)));
         }
     }
 
@@ -191,23 +187,15 @@ impl Relay<'_> {
     async fn flush_to_client(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
         let (mut remaining, mut since) = (self.io.queued(), Instant::now());
         loop {
-            let (io, info, killed) = (&mut *self.io, self.info, self.killed);
             let flushing = poll_fn(|cx| {
-                info.register(cx.waker());
-                match info.kill_state() {
-                    Kill::Connection | Kill::Idle => Poll::Ready(Err(RelayError::Gone)),
-                    Kill::Query if !killed => Poll::Ready(Ok(RelayStep::KillQuery)),
-                    _ => io.poll_flush(cx).map(|done| match done {
-                        Ok(()) => Ok(RelayStep::Flush),
-                        Err(_) => Err(RelayError::Gone),
-                    }),
+                if self.must_kill_query(cx)? {
+                    return Poll::Ready(Ok(RelayStep::KillQuery));
                 }
+                let flushed = self.io.poll_flush(cx).map_err(|_| RelayError::Gone);
+                flushed.map_ok(|()| RelayStep::Flush)
             });
             match tokio::time::timeout(CLIENT_POLL, flushing).await {
-                Ok(Ok(RelayStep::KillQuery)) => {
-                    self.killed = true;
-                    self.kill_query(&pool.login).await?;
-                }
+                Ok(Ok(RelayStep::KillQuery)) => self.kill_query(&pool.login).await?,
                 Ok(flushed) => return flushed.map(drop),
                 Err(_) if self.io.queued() != remaining => {
                     (remaining, since) = (self.io.queued(), Instant::now());
@@ -232,6 +220,7 @@ impl Relay<'_> {
     /// Kills the statement on the shard. Waits for the KILL, so that it cannot hit a later statement of this
     /// session.
     async fn kill_query(&mut self, login: &shard::Login) -> Result<(), RelayError> {
+        self.end.killed = true;
         let drained = self.conn.wait_for_prefixes().await;
         drained.map_err(|error| self.failed(error))?;
         let login = login.with_account(self.conn.class.account);
@@ -275,25 +264,25 @@ impl Relay<'_> {
 
     /// Checks for a client disconnect, a KILL or a shard that is down.
     fn poll_interruption(&mut self, cx: &mut Context<'_>) -> Poll<Result<RelayStep, RelayError>> {
-        while self.io.stream.poll_event(cx).is_ready() {
-            match self.io.stream.peek() {
-                Some(Peek::Closed) => return Poll::Ready(Err(RelayError::Gone)),
-                // The client sent its next command early.
-                Some(Peek::Bytes) => break,
-                None => {}
-            }
+        if self.io.is_closed(cx) {
+            return Poll::Ready(Err(RelayError::Gone));
         }
+        if self.must_kill_query(cx)? {
+            return Poll::Ready(Ok(RelayStep::KillQuery));
+        }
+        match self.conn.down() {
+            Some(error) => Poll::Ready(Err(self.failed(error))),
+            None => Poll::Pending,
+        }
+    }
+
+    /// Returns true if KILL QUERY has not been passed on yet. Fails if the session was killed.
+    fn must_kill_query(&self, cx: &mut Context<'_>) -> Result<bool, RelayError> {
         self.info.register(cx.waker());
         match self.info.kill_state() {
-            Kill::Connection | Kill::Idle => Poll::Ready(Err(RelayError::Gone)),
-            Kill::Query if !self.killed => {
-                self.killed = true;
-                Poll::Ready(Ok(RelayStep::KillQuery))
-            }
-            _ => match self.conn.down() {
-                Some(error) => Poll::Ready(Err(self.failed(error))),
-                None => Poll::Pending,
-            },
+            Kill::Connection | Kill::Idle => Err(RelayError::Gone),
+            Kill::Query => Ok(!self.end.killed),
+            Kill::No => Ok(false),
         }
     }
 }

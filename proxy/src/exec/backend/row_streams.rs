@@ -139,21 +139,12 @@ impl Streams {
             if stream.end().is_some() {
                 continue;
             }
-            let conn = match conns.server_conn(*shard) {
-                Ok(conn) => conn,
-                Err(stop) => return Poll::Ready(Err(stop)),
-            };
-            match stream.poll_next(cx, conn) {
-                Poll::Ready(Ok(true)) => {
+            match stream.poll_next(cx, conns.server_conn(*shard)?)? {
+                Poll::Ready(true) => {
                     self.last = n;
                     return Poll::Ready(Ok(Some(n)));
                 }
-                Poll::Ready(Ok(false)) => {
-                    if let Err(stop) = self.check_end(n, conns) {
-                        return Poll::Ready(Err(stop));
-                    }
-                }
-                Poll::Ready(Err(e)) => return Poll::Ready(Err(e.into())),
+                Poll::Ready(false) => self.check_end(n, conns)?,
                 Poll::Pending => waits = true,
             }
         }

@@ -6,7 +6,7 @@ use crate::session::cancellation::kill_abandoned;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::AvailabilityError;
-use shard::{Lease, ServerConn, Settings};
+use shard::{Lease, ServerConn, Settings, ShardError};
 use std::ops::{Deref, DerefMut};
 
 pub(crate) const COMMITTED: &str = "'READ-COMMITTED'";
@@ -79,6 +79,20 @@ impl SideConns {
 pub(crate) fn may_starve(s: &Session, shards: &[ShardId]) -> bool {
     let is_full = |shard: &ShardId| s.worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
     s.branches.iter().any(|b| b.open) && shards.iter().any(is_full)
+}
+
+/// Runs a command on a pooled connection of the session's account.
+pub(crate) async fn run_on_shard<T>(
+    s: &Session,
+    shard: ShardId,
+    command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
+) -> Result<T, ExecError> {
+    let fresh = &s.worker.fresh;
+    let querying = async {
+        let mut lease = s.worker.lease(shard, s.client.class, fresh, None).await?;
+        command(lease.conn()?).await
+    };
+    Ok(s.cancellable(querying).await??)
 }
 
 impl ServerConns for SideConns {

@@ -1,16 +1,16 @@
 //! Admission control for every statement, whatever its plan: cutover buffering, privileges, traffic rules and
 //! catalog epoch tracking.
 
+use super::planned_statement::PlannedText;
 use super::{cutover_buffer, replica_read};
 use crate::cached_plan::WriteSet;
+use crate::exec::Run;
 use crate::exec::session_state::{inexact_account, named_locks, temporary_tables};
-use crate::exec::{Run, replan};
 use crate::session::{ExecError, ExecResult, Session};
 use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
 use errors::{Cause, ClientError, NameError, TransactionError, WriteError};
 use router::analyze::table_references::referenced_tables;
-use router::parse::tokens::is_word;
 use router::{Local, Plan};
 use sql::Statement;
 use sql::ddl::Ddl;
@@ -40,12 +40,7 @@ pub(crate) async fn run_admitted(
         }
         _ => return run_and_record(s, run, execute).await,
     };
-    let run = Run {
-        lexed: &replanned.lexed,
-        plan: &replanned.plan,
-        catalog: &replanned.catalog,
-        ..run
-    };
+    let run = replanned.in_place_of(run);
     s.client.set_plan(run.plan);
     Box::pin(run_and_record(s, run, execute)).await
 }
@@ -76,11 +71,7 @@ fn is_repeatable(run: Run<'_>) -> bool {
         Statement::Insert(_) | Statement::Update | Statement::Delete
     ) && !run.plan.flags.stored_code
         && !run.plan.flags.writes_user_variables
-        && !run
-            .lexed
-            .tokens
-            .iter()
-            .any(|token| is_word(run.text, *token, b"RETURNING"))
+        && !run.has_word(b"RETURNING")
         && run.plan.tables.iter().all(is_transactional)
 }
 
@@ -98,22 +89,13 @@ async fn repeat_after_ddl(
             return done;
         }
         s.cancellable(tokio::time::sleep(REPEAT_PAUSE)).await?;
-        let catalog = s.client.catalog(&s.worker);
-        let (plan, lexed) = replan(&s.worker, &s.client, &catalog, run.text, run.lexed);
-        if plan
-            .resharding
-            .as_ref()
-            .is_some_and(|state| state.is_buffering())
-        {
+        let replanned = PlannedText::again(s, run.text, run.lexed);
+        let run = replanned.in_place_of(run);
+        let moving = run.plan.resharding.as_ref();
+        if moving.is_some_and(|state| state.is_buffering()) {
             continue;
         }
-        let run = Run {
-            lexed: &lexed,
-            plan: &plan,
-            catalog: &catalog,
-            ..run
-        };
-        s.branches.note_epoch(catalog.epoch);
+        s.branches.note_epoch(run.catalog.epoch);
         s.client.set_plan(run.plan);
         done = check_and_run(s, run, execute).await;
         if !lacked_undo_log(&done) || !is_repeatable(run) {

@@ -6,18 +6,15 @@
 //! began before a table arrived on its current shard must not read it: its snapshot has an incomplete shadow
 //! table.
 
+use super::planned_statement::PlannedText;
 use crate::cached_plan::CachedPlan;
-use crate::exec;
 use crate::resharded_tables::{Buffering, ReshardState, ReshardedTable};
-use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
-use catalog::Catalog;
 use catalog::reshard::claims_on;
 use errors::{MetadataError, TransactionError};
 use router::IdentifierSet;
 use sql::{Lexed, Statement};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -27,13 +24,6 @@ const EXPIRY_POLL: Duration = Duration::from_millis(250);
 /// How many restorations of undo logs do not count toward a statement's time limit. Each attempt at a cutover
 /// is followed by one, so a statement that spans two attempts would otherwise time out.
 const FREE_RESTORES: u32 = 4;
-
-/// A statement replanned against a catalog in which none of its tables is buffered.
-pub(crate) struct Replanned {
-    pub catalog: Arc<Catalog>,
-    pub plan: Rc<CachedPlan>,
-    pub lexed: Lexed,
-}
 
 /// Returns true if the statement may proceed now, false if it must wait for a cutover.
 pub(crate) fn may_proceed(
@@ -123,27 +113,25 @@ fn check_snapshot(s: &Session, moving: &ReshardState, plan: &CachedPlan) -> Resu
 
 /// Waits until none of the statement's tables is buffered or lacks its undo log, and returns the new plan.
 /// Fails after the configured timeout.
-pub(crate) async fn wait_for_cutover(
+pub(crate) async fn wait_for_cutover<'t>(
     s: &mut Session,
     moving: &ReshardState,
-    (text, lexed): (&[u8], &Lexed),
-) -> Result<Replanned, ExecError> {
+    (text, lexed): (&'t [u8], &Lexed),
+) -> Result<PlannedText<'t>, ExecError> {
     let worker = s.worker.clone();
     let limit_ms = worker.shared.config.cutover_wait_ms.get();
     let mut updates = worker.shared.meta.watch();
-    let (session, client) = (&*s, &s.client);
     let opened = async {
         let (mut deadline, mut restores) = (Instant::now() + Duration::from_millis(limit_ms), 0);
         loop {
             let catalog = updates.borrow_and_update().clone();
             worker.set_catalog(catalog);
-            let catalog = client.catalog(&worker);
-            let (plan, lexed) = exec::replan(&worker, client, &catalog, text, lexed);
+            let planned = PlannedText::again(s, text, lexed);
             // Another of its tables, or this one again, may be buffered by now.
-            let moved = plan.resharding.as_ref();
+            let moved = planned.plan.resharding.as_ref();
             if moved.is_none_or(|m| !m.is_buffering()) {
                 if let Some(log) = moved.and_then(|m| worker.pending_undo_log(m))
-                    && may_keep_tables(session, &plan.statement)
+                    && may_keep_tables(s, &planned.plan.statement)
                     && Instant::now() < deadline
                 {
                     let (began, patience) = (Instant::now(), Duration::from_millis(limit_ms / 2));
@@ -154,11 +142,7 @@ pub(crate) async fn wait_for_cutover(
                     }
                     continue;
                 }
-                return Ok(Replanned {
-                    catalog,
-                    plan,
-                    lexed,
-                });
+                return Ok(planned);
             }
             if Instant::now() >= deadline {
                 let (table, waited_ms) = (moving.table(), limit_ms);
@@ -171,7 +155,7 @@ pub(crate) async fn wait_for_cutover(
             }
         }
     };
-    let replanned = cancellable(&worker, &s.io, &client.info, opened).await??;
+    let replanned = s.cancellable(opened).await??;
     // A transaction that starts with this statement starts at the new epoch.
     s.branches.note_epoch(replanned.catalog.epoch);
     if let Some(moving) = &replanned.plan.resharding {

@@ -4,8 +4,6 @@ use super::query_plan::run_query_plan;
 use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::backend::collation_weights;
 use crate::exec::backend::leased;
-use crate::exec::backend::leased::ResponseInfo;
-use crate::exec::backend::relay::RelayOptions;
 use crate::exec::backend::request::Request;
 use crate::exec::dml::auto_increment::allocate_ids;
 use crate::exec::dml::insert_returning::Returning;
@@ -56,15 +54,11 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
         route.insert_id = route.insert_id.or(generated.first().copied());
     }
     let is_relayed = !route.returns_ids && !route.may_skip_ids && known_keys.is_none();
-    let (mut outcome, response) = if route.parts.len() == 1 && is_relayed {
+    let is_relayed = is_relayed && route.parts.len() == 1;
+    let mut outcome = if is_relayed {
         let part = route.parts.remove(0);
-        let options = RelayOptions {
-            status_set: run.more,
-            insert_id: route.insert_id,
-            ..Default::default()
-        };
         let request = request(s, run, part.sql);
-        leased::write(s, part.shard, (&request, options), run).await?
+        leased::write(s, part.shard, &request, run).await?
     } else {
         let rows = (&ids, &generated[..]);
         let (write, done) =
@@ -85,7 +79,13 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
         }
         cross_shard_write::respond(s, write.distinct_shards(), done, run.more)
     };
-    outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome, response);
+    outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome);
+    if let Some(ok) = &mut outcome.ok
+        && is_relayed
+        && ok.affected_rows > 0
+    {
+        ok.last_insert_id = route.insert_id.unwrap_or(ok.last_insert_id);
+    }
     Ok(outcome)
 }
 
@@ -160,7 +160,7 @@ async fn respond_with_id_lookup(
     done.ok.last_insert_id = first.or(last).unwrap_or(0);
     Outcome {
         insert_id: first.or(last.filter(|_| run.plan.flags.sets_last_insert_id)),
-        ..cross_shard_write::respond(s, shards, done, run.more).0
+        ..cross_shard_write::respond(s, shards, done, run.more)
     }
 }
 
@@ -209,7 +209,6 @@ fn insert_id(
     run: Run<'_>,
     first: Option<u64>,
     outcome: &Outcome,
-    response: ResponseInfo,
 ) -> Option<u64> {
     if outcome.error.is_some() {
         return None;
@@ -218,13 +217,13 @@ fn insert_id(
         // Every returned row is a new one.
         return first.filter(|_| outcome.found_rows > Some(0));
     }
-    let affected = response.affected?;
+    let ok = outcome.ok.as_ref()?;
     let inserted = match insert.row_count() {
-        1 if insert.insert.on_duplicate.is_some() => first == Some(response.insert_id),
-        _ => affected > 0,
+        1 if insert.insert.on_duplicate.is_some() => first == Some(ok.last_insert_id),
+        _ => ok.affected_rows > 0,
     };
     let by_expression = || {
-        let response = Some(response.insert_id).filter(|id| *id != 0);
+        let response = Some(ok.last_insert_id).filter(|id| *id != 0);
         response.filter(|_| run.plan.flags.sets_last_insert_id)
     };
     first.filter(|_| inserted).or_else(by_expression)
@@ -237,7 +236,7 @@ fn request(s: &Session, run: Run<'_>, sql: PartSql) -> Request {
         (PartSql::Changed { text, .. }, None) => Request::Query(text.into()),
         (PartSql::Changed { text, params }, Some(bound)) => {
             let text: Rc<[u8]> = text.into();
-            let key = statement_key(s, &text, bound.statement.database.on_servers());
+            let key = statement_key(s, &text, s.client.database.on_servers());
             bound.request_of(text, key, &params)
         }
     }

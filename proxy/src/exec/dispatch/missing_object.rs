@@ -1,10 +1,8 @@
 //! Clarifies "does not exist" errors. Sequences, and stored routines that use tables, exist only on their
 //! database's default shard, so the error of another shard would mislead the client.
 
-use super::stored_functions::own_lease;
 use crate::exec::Run;
-use crate::session::client_io::{ClientIo, OutputMark};
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, ExecResult, Session, shard_error};
 use catalog::TableName;
 use errors::ReadError;
 use sql::ident::quote_qualified;
@@ -17,10 +15,7 @@ const NO_TABLE: u16 = 1146;
 
 /// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
 pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_>) -> ExecResult {
-    let unsent = unsent_error(&s.io, &done, run);
-    let Some(((name, kind), mark)) =
-        unsent.and_then(|(err, mark)| Some((missing_object(err)?, mark)))
-    else {
+    let Some((name, kind)) = shard_error(&done).and_then(missing_object) else {
         return done;
     };
     let Some(owner) = run.catalog.default_shard(Some(&name.database)) else {
@@ -28,7 +23,7 @@ pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_
     };
     // If the default shard does not respond, keep the original error.
     let exists = async {
-        let mut lease = own_lease(s, owner).await?;
+        let mut lease = s.worker.own_lease(owner).await?;
         let quoted = quote_qualified(&name.database, &name.table);
         Ok::<_, ExecError>(match kind {
             "function" | "procedure" => lease
@@ -42,29 +37,11 @@ pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_
     if !exists.await.unwrap_or(false) {
         return done;
     }
-    s.io.rewind(mark);
     let (object, shard) = (
         format!("the {kind} {name}"),
         run.catalog.shard_name(owner).to_string(),
     );
     Err(ReadError::OnDefaultShard { object, shard }.into())
-}
-
-/// Returns a shard's error and its position in the client's output buffer, if it can still be taken back.
-pub(super) fn unsent_error<'d>(
-    io: &ClientIo,
-    done: &'d ExecResult,
-    run: Run<'_>,
-) -> Option<(&'d ErrPacket, OutputMark)> {
-    match done {
-        Err(ExecError::Server(err)) => Some((err, io.mark())),
-        Ok(outcome) if !run.sink.is_client() => Some((outcome.error.as_deref()?, io.mark())),
-        Ok(outcome) => {
-            let err = outcome.error.as_deref()?;
-            Some((err, io.mark_before(err)?))
-        }
-        Err(_) => None,
-    }
 }
 
 /// Returns the table that an error reports as missing.

@@ -1,27 +1,63 @@
 //! Planning of SQL text that replaces, or is part of, a client's statement.
 
 use crate::cached_plan::CachedPlan;
-use crate::exec::{Run, plan};
+use crate::exec::{Run, new_plan, plan};
 use crate::session::{ExecError, Session};
 use catalog::Catalog;
-use router::Refusal;
+use router::parse::statement_flags::StoredCalls;
 use sql::Lexed;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// A statement text with its tokens and plan.
 pub(crate) struct PlannedText<'t> {
     text: &'t [u8],
     pub(crate) lexed: Lexed,
     pub(crate) plan: Rc<CachedPlan>,
+    pub(crate) catalog: Arc<Catalog>,
 }
 
 impl<'t> PlannedText<'t> {
     /// Tokenizes and plans the text under the session's settings. Fails on a syntax error.
-    pub(crate) fn new(s: &Session, catalog: &Catalog, text: &'t [u8]) -> Result<Self, ExecError> {
-        let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-        let mut lexed = Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?;
-        let plan = plan(&s.worker, &s.client, catalog, text, &mut lexed);
-        Ok(Self { text, lexed, plan })
+    pub(crate) fn new(
+        s: &Session,
+        catalog: &Arc<Catalog>,
+        text: &'t [u8],
+    ) -> Result<Self, ExecError> {
+        let mut lexed = s.lex(text)?;
+        Ok(Self {
+            text,
+            plan: plan(&s.worker, &s.client, catalog, text, &mut lexed),
+            lexed,
+            catalog: catalog.clone(),
+        })
+    }
+
+    /// Plans against the current catalog, after a wait during which tables may have moved.
+    pub(crate) fn current(s: &Session, text: &'t [u8]) -> Result<Self, ExecError> {
+        Self::new(s, &s.client.catalog(&s.worker), text)
+    }
+
+    /// Plans a statement again, against the current catalog and the session's current settings.
+    pub(crate) fn again(s: &Session, text: &'t [u8], lexed: &Lexed) -> Self {
+        let catalog = s.client.catalog(&s.worker);
+        let mut lexed = lexed.clone();
+        let plan = if lexed.matches_name_case(catalog.lower_case_names) {
+            let settings = lexed.key.iter().rposition(|b| *b == 0xff);
+            lexed.key.truncate(settings.unwrap_or(0));
+            plan(&s.worker, &s.client, &catalog, text, &mut lexed)
+        } else {
+            // The statement will be refused. Bypass the cache, which may have a plan for the same text under
+            // the current name case setting.
+            let calls = StoredCalls::Unknown;
+            new_plan(&s.worker, &s.client, &catalog, (text, &lexed), calls)
+        };
+        Self {
+            text,
+            lexed,
+            plan,
+            catalog,
+        }
     }
 
     /// Returns `run` with this statement substituted for its own.
@@ -30,6 +66,7 @@ impl<'t> PlannedText<'t> {
             text: self.text,
             lexed: &self.lexed,
             plan: &self.plan,
+            catalog: &self.catalog,
             ..run
         }
     }

@@ -1,5 +1,6 @@
 //! Column and parameter metadata of a statement being prepared, obtained from a shard.
 
+use super::planned_statement::PlannedText;
 use super::temporary_join::{missed_table, owning_shard};
 use crate::cached_plan::CachedPlan;
 use crate::exec::Run;
@@ -7,12 +8,11 @@ use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::session_state::session_functions;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, ShardId};
+use catalog::ShardId;
 use errors::ReadError;
 use router::parse::tokens::is_word;
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
-use sql::Lexed;
 use wire::command::prepare::Prepared;
 
 /// ER_NO_SUCH_TABLE.
@@ -31,23 +31,14 @@ async fn describe_text(
 ) -> Result<Option<Prepared>, ExecError> {
     let mut warnings = Default::default();
     if let Some(text) = super::statement::system_table_query(s, run, &mut warnings).await? {
-        let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-        let mut lexed = Lexed::new(&text, mode, flavor).map_err(Refusal::syntax)?;
-        let catalog = s.worker.catalog();
-        let plan = crate::exec::plan(&s.worker, &s.client, &catalog, &text, &mut lexed);
-        s.client.authorize(&catalog, &plan.privileges)?;
-        let other = Run {
-            text: &text,
-            lexed: &lexed,
-            plan: &plan,
-            catalog: &catalog,
-            ..run
-        };
+        let planned = PlannedText::current(s, &text)?;
+        let other = planned.in_place_of(run);
+        s.client.authorize(other.catalog, &other.plan.privileges)?;
         return Box::pin(describe_text(s, other, true)).await;
     }
     let _using = run.track_catalog_use(s);
     let (text, lexed, plan) = (run.text, run.lexed, run.plan);
-    let Some(shard) = metadata_shard(s, run.catalog, plan, text, lexed)? else {
+    let Some(shard) = metadata_shard(s, run)? else {
         return Ok(None);
     };
     // The current session values have the same types as those of any later execution.
@@ -60,15 +51,8 @@ async fn describe_text(
                 let refusal = ReadError::CrossShardTemporary {
                     table: table.to_string(),
                 };
-                return match Box::pin(prepare_on(
-                    s,
-                    owning_shard(s).unwrap_or(shard),
-                    text,
-                    plan,
-                    true,
-                ))
-                .await
-                {
+                let owner = owning_shard(s).unwrap_or(shard);
+                return match Box::pin(prepare_on(s, owner, text, plan, true)).await {
                     Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => Err(refusal.into()),
                     prepared => prepared.map(Some),
                 };
@@ -107,18 +91,13 @@ async fn describe_with_gather(
 }
 
 /// Returns the shard that can describe the statement, or `None` if no shard runs it.
-fn metadata_shard(
-    s: &Session,
-    catalog: &Catalog,
-    plan: &CachedPlan,
-    text: &[u8],
-    lexed: &Lexed,
-) -> Result<Option<ShardId>, ExecError> {
+fn metadata_shard(s: &Session, run: Run<'_>) -> Result<Option<ShardId>, ExecError> {
+    let catalog = run.catalog;
     let any = || crate::exec::any_shard(s, catalog);
-    match &plan.plan {
+    match &run.plan.plan {
         Plan::Local(local) => match **local {
             Local::SetStatement(at) | Local::ExplainOnShard(at) => {
-                inner_statement_shard(s, catalog, text, lexed, at)
+                inner_statement_shard(s, at, run)
             }
             _ => Ok(None),
         },
@@ -140,9 +119,10 @@ fn metadata_shard(
             _ => Some(any()),
         }),
         Plan::Query(f) => {
+            let tokens = &run.lexed.tokens;
             let cx = RouteContext {
                 catalog,
-                args: s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]),
+                args: s.client.args(&s.worker.text_keys, run.text, tokens, &[]),
                 session: SessionFacts::default(),
             };
             Ok(Some(match f.shard_to_prepare_on(&cx) {
@@ -159,24 +139,14 @@ fn metadata_shard(
 /// Returns the shard that can describe the inner statement of SET STATEMENT ... FOR.
 fn inner_statement_shard(
     s: &Session,
-    catalog: &Catalog,
-    text: &[u8],
-    lexed: &Lexed,
     at: usize,
+    run: Run<'_>,
 ) -> Result<Option<ShardId>, ExecError> {
-    let is_set = lexed
-        .tokens
-        .first()
-        .is_some_and(|t| is_word(text, *t, b"SET"));
-    let start = lexed
-        .tokens
-        .get(at)
-        .map_or(text.len(), |t| t.start as usize);
-    let text = text.get(start..).unwrap_or_default();
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    let mut lexed = Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?;
-    let plan = crate::exec::plan(&s.worker, &s.client, catalog, text, &mut lexed);
-    s.client.authorize(catalog, &plan.privileges)?;
+    let first = run.lexed.tokens.first();
+    let is_set = first.is_some_and(|t| is_word(run.text, *t, b"SET"));
+    let inner = PlannedText::new(s, run.catalog, run.text_from(at))?;
+    let plan = &inner.plan;
+    s.client.authorize(run.catalog, &plan.privileges)?;
     // Only SET STATEMENT can contain another prefix, which bounds the recursion.
     if let Plan::Local(local) = &plan.plan
         && matches!(**local, Local::SetStatement(_) | Local::ExplainOnShard(_))
@@ -184,7 +154,7 @@ fn inner_statement_shard(
     {
         return Err(Refusal::syntax("expected a query or DML statement after EXPLAIN").into());
     }
-    metadata_shard(s, catalog, &plan, text, &lexed)
+    metadata_shard(s, inner.in_place_of(run))
 }
 
 async fn prepare_on(

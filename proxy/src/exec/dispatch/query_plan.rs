@@ -43,7 +43,9 @@ pub(super) async fn run_with_fallbacks(
         && declines_cursor(s, f, run).await
     {
         // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
-        close_cursor(s, bound.statement);
+        if let Some(statement) = bound.cursor_owner {
+            close_cursor(s, statement);
+        }
         without_cursor = Some(Box::new(bound.without_cursor()));
     }
     let bound = without_cursor.as_deref().or(run.bound);

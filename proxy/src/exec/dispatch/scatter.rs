@@ -24,7 +24,7 @@ impl Execute for ScatterRoute {
             ScatterEffect::Write | ScatterEffect::Replicate => {
                 let is_same = self.effect == ScatterEffect::Replicate;
                 let write = Write::same(shards, leased::request(s, run), is_same, tree.plan.flags);
-                let (mut outcome, _) = cross_shard_write::run(s, write, run.more).await?;
+                let mut outcome = cross_shard_write::run(s, write, run.more).await?;
                 // A shard's local insert id is not the statement's.
                 outcome.insert_id = outcome.insert_id.filter(|_| is_same);
                 Ok(outcome)

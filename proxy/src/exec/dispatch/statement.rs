@@ -10,7 +10,6 @@ use crate::exec::system::{account_tables, server_tables, virtual_tables};
 use crate::exec::transaction::control;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
-use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AdminError, InsertError};
 use router::{Local, Plan};
@@ -129,24 +128,9 @@ async fn with_session_values(s: &mut Session, run: Run<'_>) -> ExecResult {
 
 /// Plans, admits and runs `text` in place of the client's statement, with the same parameters.
 pub(crate) async fn run_substitute(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
-    // Tables may have moved while other proxies were queried for rows.
-    let catalog = s.client.catalog(&s.worker);
-    let PlannedText { lexed, plan, .. } = PlannedText::new(s, &catalog, text)?;
-    let prepared = run.bound.map(|bound| {
-        let known = (catalog.epoch, plan.clone());
-        let other = ClientStatement::in_place_of(bound.statement, text, &lexed, known);
-        (bound, other)
-    });
-    let bound = prepared.as_ref();
-    let bound = bound.map(|(bound, other)| bound.for_substitute(other));
-    let substitute = Run {
-        text,
-        lexed: &lexed,
-        bound: bound.as_ref(),
-        plan: &plan,
-        catalog: &catalog,
-        ..run
-    };
+    let planned = PlannedText::current(s, text)?;
+    let bound = run.bound.map(|bound| bound.for_substitute(text));
+    let substitute = planned.in_place_of(run).with_bound(bound.as_ref());
     let done = Box::pin(self::run(s, substitute)).await;
     // Statistics attribute the execution to the client's statement.
     s.client.set_plan(run.plan);

@@ -6,13 +6,11 @@
 use crate::cached_plan::CachedPlan;
 use crate::exec::{Run, new_plan};
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, ShardId, TableName};
+use catalog::{Catalog, TableName};
 use errors::ErrorClass;
 use router::analyze::stored_function::{StoredFunction, called};
 use router::parse::statement_flags::StoredCalls;
 use router::{Plan, Target};
-use shard::account::AccountId;
-use shard::{ConnClass, Lease};
 use sql::ident::quote_qualified;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -84,7 +82,7 @@ async fn load_routine(
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
     for shard in catalog.native_shards() {
-        let mut lease = own_lease(s, shard).await?;
+        let mut lease = s.worker.own_lease(shard).await?;
         let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);
         };
@@ -95,21 +93,4 @@ async fn load_routine(
     let flavor = s.worker.flavor.get();
     Ok(first
         .and_then(|(create, mode)| StoredFunction::read((&create, &mode), &name.database, flavor)))
-}
-
-/// Leases a connection with the proxy's own account, which can see every definition.
-pub(crate) async fn own_lease(s: &Session, shard: ShardId) -> Result<Lease, ExecError> {
-    let class = ConnClass {
-        account: AccountId::OWN,
-        ..s.client.class
-    };
-    let settings = Rc::default();
-    let mut lease = s
-        .worker
-        .ready_pool(shard)
-        .await?
-        .lease(class, &settings, None)
-        .await?;
-    lease.conn()?.plan_session(&settings, None);
-    Ok(lease)
 }

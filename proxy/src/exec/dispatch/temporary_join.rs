@@ -4,12 +4,12 @@
 //! table of its shard. The usual operators then run it on the session's own connections.
 
 use super::admission::Executor;
-use super::missing_object::{missing_table, unsent_error};
+use super::missing_object::missing_table;
 use crate::exec::backend::leased;
 use crate::exec::read::gather::source::run_steps;
 use crate::exec::{Run, new_plan};
 use crate::session::branch::Branch;
-use crate::session::{ExecError, ExecResult, Session};
+use crate::session::{ExecError, ExecResult, Session, shard_error};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::parse::statement_flags::StoredCalls;
@@ -88,13 +88,12 @@ pub(super) async fn retry_if_missed(
     run: Run<'_>,
     dispatch: impl Executor,
 ) -> ExecResult {
-    let Some((err, mark)) = unsent_error(&s.io, &done, run) else {
+    let Some(err) = shard_error(&done) else {
         return done;
     };
     let Some(table) = missed_table(s, err, run).await? else {
         return done;
     };
-    s.io.rewind(mark);
     run_with_table(s, &table, run, dispatch).await
 }
 

@@ -15,8 +15,6 @@ use wire::reply::OkPacket;
 
 /// Maximum number of ids per query.
 const IDS_MAX: usize = 1_000;
-/// ER_UNKNOWN_ERROR.
-const UNSURE_CODE: &str = "1105";
 
 /// Returns the first of the ascending `generated` ids that a stored row has. `ok` and `warnings` are the
 /// statement's. If the lookup fails, returns the first id with a warning, since the rows are already written.
@@ -36,7 +34,7 @@ pub(crate) async fn first_inserted(
     look_up(s, table, shards, generated).await.unwrap_or_else(|_| {
         let text = "LAST_INSERT_ID() may be the id of a row that was not inserted: the table could not be \
             read";
-        warnings.warn(UNSURE_CODE, text.to_string());
+        warnings.add_warning(text.to_string());
         ok.warnings = ok.warnings.saturating_add(1);
         first
     })

@@ -184,7 +184,7 @@ fn respond(s: &mut Session, shard: ShardId, result: WriteResult, run: Run<'_>) -
     Outcome {
         // A shard's local insert id is not the statement's.
         insert_id: None,
-        ..cross_shard_write::respond(s, [shard][..].into(), result, run.more).0
+        ..cross_shard_write::respond(s, [shard][..].into(), result, run.more)
     }
 }
 

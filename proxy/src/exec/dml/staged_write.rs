@@ -18,7 +18,7 @@ mod writer;
 use self::response::WriteResponse;
 use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::backend::relay::{Part, RelayOptions, relay};
+use crate::exec::backend::relay::{Part, RelayOptions};
 use crate::exec::operator::{Attempt, Execute, Tree};
 use crate::exec::read::gather::connection::{GatherConn, copy_settings};
 use crate::exec::read::gather::final_query::run_request;
@@ -27,7 +27,7 @@ use crate::exec::read::gather::temp_tables::create_target;
 use crate::exec::read::gather::{request, row_copy};
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::session::cancellation::StatementCanceller;
-use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::diagnostics::{Diagnostics, with_warnings};
 use crate::session::outcome::Path;
 use crate::session::settings::is_on;
 use crate::session::{ExecError, Outcome, Session};
@@ -35,7 +35,7 @@ use catalog::{Placement, ShardId, Table, TableName};
 use errors::{TransactionError, WriteError};
 use router::bind::staged_write::StageRoute;
 use router::plan::dml::staged_write::{StagedEffect, StagingDefinition, StagingTable};
-use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
+use shard::{COPIED_ROW_BYTES_MAX, RowStream, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
 /// Savepoint around the changes inside a client's open transaction.
@@ -80,17 +80,14 @@ async fn respond(
         gather.close(&s.worker).await;
         return Ok(outcome);
     }
-    let outcome = Outcome {
+    Ok(Outcome {
         path: Path::MultiShard,
-        row_count: Some(response.ok.affected_rows as i64),
         insert_id: response.insert_id,
         conditions: response.diagnostics.into(),
         bytes: response.bytes,
         shards: route.gather.shards(),
-        ..Default::default()
-    };
-    s.put_ok(response.ok, run.more);
-    Ok(outcome)
+        ..s.ok_with(response.ok, run.more)
+    })
 }
 
 /// Reports a failure that came after the changes were applied. Any other error would make a client retry
@@ -300,28 +297,14 @@ async fn load_data(
         file_bytes_max: max,
         ..Default::default()
     };
-    let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
-    let end = relayed.map_err(|e| leased::relay_failed(e, conn))?;
+    let end = leased::relay_aside(&mut s.io, conn, &s.client.info, options, &pool).await?;
     if end.file_bytes > max {
         return Err(WriteError::LoadLimit { max }.into());
     }
     match end.err {
         Some(err) => Err(ExecError::Server(err)),
-        None => with_diagnostics(conn, end.ok).await,
+        None => Ok(with_warnings(conn, end.ok).await?),
     }
-}
-
-/// Returns the OK packet together with its warnings.
-async fn with_diagnostics(
-    conn: &mut ServerConn,
-    ok: Option<OkPacket>,
-) -> Result<(OkPacket, Diagnostics), ExecError> {
-    let ok = ok.unwrap_or_default();
-    let diagnostics = match ok.warnings {
-        0 => Diagnostics::default(),
-        _ => diagnostics::fetch(conn).await?,
-    };
-    Ok((ok, diagnostics))
 }
 
 /// Runs the client's statement on the temporary tables.
@@ -358,5 +341,5 @@ async fn run_statement(
             ..OkPacket::default()
         },
     };
-    with_diagnostics(conn, Some(ok)).await
+    Ok(with_warnings(conn, Some(ok)).await?)
 }

@@ -72,7 +72,7 @@ impl Execute for WriteByKeyRoute {
             s.branches.next = next;
             s.client.statement.move_watch = move_watch;
         })?;
-        let (outcome, _) = respond(s, Default::default(), result, run.more);
+        let outcome = respond(s, Default::default(), result, run.more);
         Ok(inputs.finish(outcome))
     }
 }

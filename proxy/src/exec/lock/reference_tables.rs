@@ -9,14 +9,12 @@ use crate::exec::backend::leased;
 use crate::exec::backend::relay::RelayOptions;
 use crate::exec::read::scatter;
 use crate::exec::sink::DiscardSink;
+use crate::session::branches::DEADLOCK;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::TransactionError;
 use wire::caps::SERVER_STATUS_IN_TRANS;
-
-/// ER_LOCK_DEADLOCK.
-const DEADLOCK: u16 = 1213;
 
 pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
     let (first, others) = shards.split_first().ok_or_else(router::plan::no_shards)?;

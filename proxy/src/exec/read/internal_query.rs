@@ -4,7 +4,6 @@ use crate::cached_plan::{CachedPlan, InputPlan};
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::{Run, complete_key, new_plan, plan};
 use crate::session::Session;
-use crate::session::prepared_statements::ClientStatement;
 use router::parse::statement_flags::StoredCalls;
 use router::{Plan, QueryPlan};
 use sql::Lexed;
@@ -38,46 +37,25 @@ pub(crate) async fn run_in_format<T>(
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
-    let mut lexed = Lexed::default();
-    lexed
-        .read(text, s.client.settings.mode, s.worker.flavor.get())
-        .ok()?;
+    let mut lexed = s.lex(text).ok()?;
     let plan = input_plan(s, text, &mut lexed, run);
     let Plan::Query(f) = &plan.plan else {
         return None;
     };
     let (mut list, mut long) = (ParamList::default(), Vec::new());
-    let statement = run.bound.map(|bound| {
-        params
-            .iter()
-            .for_each(|n| bound.copy_param(*n, &mut list, &mut long));
-        let known = (run.catalog.epoch, plan.clone());
-        let mut statement = ClientStatement::in_place_of(bound.statement, text, &lexed, known);
-        statement.params = params.len();
-        statement
-    });
-    let is_binary = format == RowFormat::Binary;
-    let internal = || {
-        ClientStatement::internal(
-            &s.client.database,
-            &s.client.settings.plain,
-            text,
-            &lexed,
-            (run.catalog.epoch, plan.clone()),
-        )
-    };
-    let statement = statement.or_else(|| is_binary.then(internal));
-    let (nulls, types, values) = list.into_parts();
-    let bound = match run.bound.zip(statement.as_ref()) {
-        Some((all, statement)) => {
-            Some(all.with_param_subset(statement, params, (&nulls, types, &values, long))?)
+    if let Some(all) = run.bound {
+        for n in params {
+            all.copy_param(*n, &mut list, &mut long);
         }
-        None => statement.as_ref().map(BoundStatement::without_params),
-    };
+    }
+    let (nulls, types, values) = list.into_parts();
+    let mut bound = BoundStatement::new(text.into(), &nulls, types, &values, long).ok()?;
+    bound.has_declined_cursor = run.bound.is_some_and(|all| all.has_declined_cursor);
+    let is_binary = run.bound.is_some() || format == RowFormat::Binary;
     let inner = Run {
         text,
         lexed: &lexed,
-        bound: bound.as_ref(),
+        bound: is_binary.then_some(&bound),
         plan: &plan,
         ..run
     };

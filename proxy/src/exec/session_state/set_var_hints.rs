@@ -3,6 +3,7 @@
 //! honours them.
 
 use super::statement_variables::{cache_values, run_with_variables};
+use crate::exec::backend::side_connections::run_on_shard;
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
@@ -90,21 +91,11 @@ async fn evaluate_hints(
     }
     s.branches.release_idle();
     let shard = any_shard(s, run.catalog);
-    let (pool, fresh) = (s.worker.ready_pool(shard).await?, &s.worker.fresh);
-    let evaluating = async {
-        let mut lease = pool.lease(s.client.class, fresh, None).await?;
-        let conn = lease.conn()?;
-        conn.plan_session(fresh, None);
+    let evaluating = run_on_shard(s, shard, async |conn| {
         hinted_variables(conn, &String::from_utf8_lossy(comment), &names).await
-    };
-    let assigned: Assigned = match s.cancellable(evaluating).await?? {
-        Some(values) => values.into(),
-        None => {
-            return Err(unsupported(
-                "hints that the server accepts without a warning",
-            ));
-        }
-    };
+    });
+    let refusal = || unsupported("hints that the server accepts without a warning");
+    let assigned: Assigned = evaluating.await?.ok_or_else(refusal)?.into();
     // Not cacheable: a timestamp of 0 evaluates to the current time.
     if !names.iter().any(|n| n == "timestamp") {
         cache_values(s, comment, &assigned);

@@ -71,10 +71,7 @@ pub(crate) async fn definition(
     shard: ShardId,
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, false);
-    acquired.await?;
+    s.acquire_to_read(shard, false).await?;
     read_definition(s, shard, table).await
 }
 

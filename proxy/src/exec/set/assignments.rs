@@ -4,7 +4,6 @@ use crate::exec::Run;
 use crate::exec::session_state::session_functions;
 use crate::session::{ExecError, Session};
 use errors::SettingError;
-use router::Refusal;
 use sql::ident::{quote_name, quote_string};
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use sql::splice::without_version_delimiters;
@@ -43,11 +42,6 @@ pub(super) fn is_tracking_variable(name: &str) -> bool {
     name.starts_with("session_track_")
 }
 
-pub(super) fn lex(s: &Session, text: &[u8]) -> Result<Lexed, ExecError> {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
-    Ok(Lexed::new(text, mode, flavor).map_err(Refusal::syntax)?)
-}
-
 impl ServerSet {
     /// Builds the SET from all assignments except those that the proxy handles itself.
     pub(super) fn of(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<Self, ExecError> {
@@ -56,7 +50,7 @@ impl ServerSet {
             let value = value_text(s, a, run)?;
             if a.kind == SetValueKind::Expression {
                 out.expressions.push(value.clone());
-                out.note_assigned(&value, &lex(s, &value)?);
+                out.note_assigned(&value, &s.lex(&value)?);
             }
             out.add(s, a, &value)?;
         }
@@ -181,6 +175,6 @@ pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Ve
     if a.kind != SetValueKind::Expression || !run.plan.flags.uses_session_values() {
         return Ok(value.to_vec());
     }
-    let lexed = lex(s, value)?;
+    let lexed = s.lex(value)?;
     Ok(session_functions::replace(s, value, &lexed.tokens))
 }

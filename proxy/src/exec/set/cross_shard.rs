@@ -1,21 +1,19 @@
 //! `SET @a = (SELECT ...)` with a cross-shard subquery, run as `SELECT ... INTO`.
 
-use super::assignments::{ServerSet, lex};
+use super::assignments::ServerSet;
 use super::read_back::shard_for;
 use crate::exec::Run;
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
 use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, Session};
-use router::parse::tokens::is_word;
 use router::plan::locking::subquery_locks::with_shared_subqueries;
 use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget};
 
 /// Returns true if the SET assigns only user variables and no single shard can compute the values.
 pub(super) fn applies(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<bool, ExecError> {
-    let mut tokens = run.lexed.tokens.iter();
-    let reads = tokens.any(|t| is_word(run.text, *t, b"SELECT"));
+    let reads = run.has_word(b"SELECT");
     let users = list
         .iter()
         .all(|a| matches!(a.target, SetTarget::UserVariable(_)));
@@ -50,7 +48,7 @@ pub(super) async fn run(
     text.extend_from_slice(b" LIMIT 1) AS read_first");
     if s.branches.in_transaction() || !s.client.settings.autocommit {
         // As in every statement except SELECT, a server reads the latest rows and locks them.
-        text = with_shared_subqueries(&text, &lex(s, &text)?.tokens);
+        text = with_shared_subqueries(&text, &s.lex(&text)?.tokens);
     }
     let query = PlannedText::new(s, run.catalog, &text)?;
     let inner = query.in_place_of(Run { bound: None, ..run });

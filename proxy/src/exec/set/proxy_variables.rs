@@ -44,67 +44,51 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
     let value = String::from_utf8_lossy(text);
     let value = value.trim().trim_matches(['\'', '"', '`']).to_string();
     let is_default = only.kind == SetValueKind::Default;
+    let invalid = |allowed| SettingError::InvalidProxyValue {
+        variable: name.to_string(),
+        value: value.clone(),
+        allowed,
+    };
     match name {
         MODE if is_default => s.client.transactions.mode = None,
-        MODE => choose_mode(s, value)?,
+        MODE => {
+            let mode = TransactionMode::named(&value);
+            let mode =
+                mode.ok_or_else(|| invalid("auto, xa, compensating, single or best_effort"))?;
+            if mode == TransactionMode::Xa
+                && let Some(shard) = s.worker.shared.xa_risk()
+            {
+                return Err(TransactionError::XaUnsafe { shard }.into());
+            }
+            s.client.transactions.mode = Some(mode);
+        }
         READS if is_default => s.client.reads.of_session = None,
         READS => {
-            let Some(chosen) = ReadPreference::named(value.as_bytes()) else {
-                return Err(invalid_value(READS, value, "primary, replica or any"));
-            };
+            let chosen = ReadPreference::named(value.as_bytes())
+                .ok_or_else(|| invalid("primary, replica or any"))?;
             s.client.reads.of_session = Some(chosen);
         }
         PLAN if is_default => s.client.plan_mode = PlanMode::default(),
         PLAN => {
-            let Some(mode) = PlanMode::named(&value) else {
-                return Err(invalid_value(PLAN, value, "auto, gather or broadcast"));
-            };
+            let mode =
+                PlanMode::named(&value).ok_or_else(|| invalid("auto, gather or broadcast"))?;
             s.client.plan_mode = mode;
         }
         ONLINE_DDL => {
             s.client.online_ddl = match &*value.to_lowercase() {
                 "auto" | "default" => OnlineDdlMode::Auto,
                 "postpone" => OnlineDdlMode::Postpone,
-                _ => return Err(invalid_value(ONLINE_DDL, value, "auto or postpone")),
+                _ => return Err(invalid("auto or postpone").into()),
             }
         }
         CONSISTENT if is_default => {
             s.client.transactions.consistent_read = ConsistentRead::default()
         }
         CONSISTENT => {
-            let Some(chosen) = ConsistentRead::named(&value) else {
-                return Err(invalid_value(CONSISTENT, value, "AUTO, ON or OFF"));
-            };
+            let chosen = ConsistentRead::named(&value).ok_or_else(|| invalid("AUTO, ON or OFF"))?;
             s.client.transactions.consistent_read = chosen;
         }
         _ => return Err(SettingError::UnknownProxyVariable { variable }.into()),
     }
-    Ok(())
-}
-
-fn invalid_value(variable: &str, value: String, allowed: &'static str) -> ExecError {
-    let variable = variable.to_string();
-    SettingError::InvalidProxyValue {
-        variable,
-        value,
-        allowed,
-    }
-    .into()
-}
-
-fn choose_mode(s: &mut Session, value: String) -> Result<(), ExecError> {
-    let Some(mode) = TransactionMode::named(&value) else {
-        return Err(invalid_value(
-            MODE,
-            value,
-            "auto, xa, compensating, single or best_effort",
-        ));
-    };
-    if mode == TransactionMode::Xa
-        && let Some(shard) = s.worker.shared.xa_risk()
-    {
-        return Err(TransactionError::XaUnsafe { shard }.into());
-    }
-    s.client.transactions.mode = Some(mode);
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! Runs a SET on a server connection and reads the variables back.
 
-use super::assignments::{ServerSet, lex};
+use super::assignments::ServerSet;
+use crate::exec::backend::leased;
 use crate::exec::session_state::{state_changes, user_variables};
 use crate::exec::{Run, any_shard, default_shard, or_any_available, shard_without_tables};
-use crate::session::cancellation::StatementCanceller;
-use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::diagnostics::{Diagnostics, with_warnings};
 use crate::session::{ExecError, Session};
-use catalog::ShardId;
+use catalog::{Catalog, ShardId};
 use errors::SettingError;
 use router::{Operator, Plan, PlannedStatement, RouteContext, SessionFacts};
 use shard::commands::variable_literals::{VariableValue, system_variables, user_variables};
@@ -46,11 +46,9 @@ pub(super) async fn run(
         branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
     }
     // The SET may wait for a lock, or sleep.
-    let login = branch.lease.login();
-    let conn = branch.conn()?;
-    let ending = StatementCanceller::with_client(login, conn.thread_id);
-    let work = exchange(conn, shard, set, flags.sets_last_insert_id);
-    match ending.wait(&s.io, &s.client.info, work).await {
+    let work =
+        async |conn: &mut ServerConn| exchange(conn, shard, set, flags.sets_last_insert_id).await;
+    match leased::run_command(s, shard, work).await {
         Ok((Ok(done), id)) => {
             s.client.last.insert_id = id.unwrap_or(s.client.last.insert_id);
             if flags.stored_code {
@@ -74,8 +72,7 @@ pub(super) async fn run(
                 // Part of the SET may have taken effect.
                 branch.lease.discard();
             }
-            let autocommit = s.client.settings.autocommit;
-            s.branches.check_after_error(shard, autocommit).await;
+            s.check_after_error(&[shard]).await;
             Err(ExecError::Server(err))
         }
         Err(e) => Err(s.branches.abort(e).await),
@@ -94,11 +91,7 @@ async fn exchange(
     if let Some(err) = result.err {
         return Ok((Err(err), None));
     }
-    let ok = result.ok.unwrap_or_default();
-    let warnings = match ok.warnings {
-        0 => Diagnostics::default(),
-        _ => diagnostics::fetch(conn).await?,
-    };
+    let (ok, warnings) = with_warnings(conn, result.ok).await?;
     let mut insert_id = None;
     if sets_insert_id || set.system.iter().any(|n| is_insert_id(n)) {
         insert_id = conn.last_insert_id().await?;
@@ -131,23 +124,24 @@ fn is_insert_id(name: &str) -> bool {
     matches!(name, "last_insert_id" | "identity")
 }
 
+/// Returns a shard that the session is connected to, or else an available one.
+pub(super) fn connected_shard(s: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
+    match s.branches.iter().next() {
+        Some(branch) => Ok(branch.shard),
+        None => Ok(or_any_available(s, catalog, default_shard(s, catalog)?)),
+    }
+}
+
 /// Returns a shard that can evaluate the values: the one with the tables they read, or one that the session
 /// is connected to. `None` if no single shard has all the rows.
 pub(super) fn shard_for(s: &Session, set: &ServerSet) -> Result<Option<ShardId>, ExecError> {
     let catalog = s.worker.catalog();
     if set.expressions.is_empty() {
-        return match s.branches.iter().next() {
-            Some(branch) => Ok(Some(branch.shard)),
-            None => Ok(Some(or_any_available(
-                s,
-                &catalog,
-                default_shard(s, &catalog)?,
-            ))),
-        };
+        return connected_shard(s, &catalog).map(Some);
     }
     let mut select = b"SELECT ".to_vec();
     select.extend_from_slice(&set.expressions.join(&b", "[..]));
-    let lexed = lex(s, &select)?;
+    let lexed = s.lex(&select)?;
     let planned = PlannedStatement::of(s.client.plan_context(&s.worker, &catalog), &select, &lexed);
     s.client.authorize(&catalog, &planned.privileges)?;
     let args = s

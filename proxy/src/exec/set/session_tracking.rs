@@ -126,17 +126,7 @@ async fn shown_values(
     let held = s.branches.iter().next().map(|b| b.shard);
     let shard = held.unwrap_or_else(|| any_shard(s, run.catalog));
     let raw = s.client.settings.mode.no_backslash_escapes;
-    s.branches
-        .acquire_to_read(&s.worker, &s.client, shard, false)
-        .await?;
-    match leased::run_command(s, shard, async |conn| {
-        conn.shown_variables(names, raw).await
-    })
-    .await
-    {
-        Ok(pairs) => Ok(pairs),
-        Err(e) => Err(s.branches.abort_unless_server(e).await),
-    }
+    leased::ask(s, shard, async |c| c.shown_variables(names, raw).await).await
 }
 
 fn value_of(settings: &SessionSettings, name: &str) -> Option<String> {

@@ -1,8 +1,8 @@
 //! Transaction characteristics. SET SESSION TRANSACTION, `tx_isolation` and similar settings apply to later
 //! transactions; an open transaction keeps its own, even on shards that it has not used yet.
 
+use crate::exec::Run;
 use crate::exec::backend::leased;
-use crate::exec::{Run, default_shard, or_any_available};
 use crate::session::settings::is_on;
 use crate::session::{ExecError, Session};
 use errors::SettingError;
@@ -101,15 +101,6 @@ pub(super) async fn preserve(
 
 /// Reads a variable's global value, which new sessions start with.
 async fn global_value(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, ExecError> {
-    // Prefer a shard that the transaction already uses.
-    let held = s.branches.iter().next().map(|b| b.shard);
-    let shard = match held {
-        Some(shard) => shard,
-        None => or_any_available(s, run.catalog, default_shard(s, run.catalog)?),
-    };
-    let acquired = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, shard, false);
-    acquired.await?;
-    Ok(leased::run_command(s, shard, async |conn| conn.global_variable(name).await).await?)
+    let shard = super::read_back::connected_shard(s, run.catalog)?;
+    leased::ask(s, shard, async |conn| conn.global_variable(name).await).await
 }

@@ -4,9 +4,6 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use peers::{PeerReplies, Rpc};
 
-/// ER_UNKNOWN_ERROR, for warnings that have no server equivalent.
-pub(super) const WARNING_CODE: &str = "1105";
-
 /// Calls all proxies, and adds a warning for each one whose rows are missing.
 pub(super) async fn ask_proxies<A: Rpc>(
     s: &mut Session,
@@ -16,7 +13,7 @@ pub(super) async fn ask_proxies<A: Rpc>(
     let peers = s.worker.shared.peers.clone();
     let replies = s.cancellable(peers.call_all(request)).await?;
     for text in replies.warnings("rows") {
-        warnings.warn(WARNING_CODE, text);
+        warnings.add_warning(text);
     }
     Ok(replies)
 }

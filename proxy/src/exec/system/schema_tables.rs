@@ -1,14 +1,13 @@
 //! Runs queries on information_schema whose rows on a shard must be corrected.
 
-use super::table_sizes::{run_on_shard, totals};
+use super::table_sizes::totals;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::backend::side_connections::run_on_shard;
 use crate::exec::session_state::session_functions;
 use crate::session::{ExecResult, Session};
 use catalog::ShardId;
-use router::Refusal;
 use router::bind::schema_tables::{SchemaTableEdit, rewrite};
-use sql::Lexed;
 
 /// Runs the query on `shard` with these corrections.
 pub(crate) async fn run(
@@ -33,7 +32,7 @@ pub(crate) async fn run(
     }
     let flavor = s.worker.flavor.get();
     let text = session_functions::replace(s, run.text, &run.lexed.tokens);
-    let lexed = Lexed::new(&text, s.client.settings.mode, flavor).map_err(Refusal::syntax)?;
+    let lexed = s.lex(&text)?;
     let session = (s.client.database.name(), flavor);
     let text = rewrite(session, (&text, &lexed.tokens), &edits);
     let request = leased::request_with(s, run, text);

@@ -1,7 +1,7 @@
 //! Queries on system tables that describe one server. PROCESSLIST lists the sessions of all proxies; the
 //! others are empty, with a warning. The columns are those that the shards have.
 
-use super::proxy_rows::{WARNING_CODE, ask_proxies};
+use super::proxy_rows::ask_proxies;
 use super::table_substitution::{Substitution, substitute_tables};
 use super::virtual_tables::cell::{Cell, Rows};
 use super::virtual_tables::columns::ColumnKind;
@@ -60,7 +60,7 @@ async fn table_query(
             return Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into());
         }
         let text = format!("{table} is empty, because each shard has its own; {advice}");
-        warnings.warn(WARNING_CODE, text);
+        warnings.add_warning(text);
     }
     let columns = columns_of(s, table, run).await?;
     let rows = match empty {
@@ -83,13 +83,10 @@ async fn columns_of(
     table: &TableName,
     run: Run<'_>,
 ) -> Result<Vec<(String, ColumnKind)>, ExecError> {
-    let pool = s.worker.ready_pool(default_shard(s, run.catalog)?).await?;
-    let fresh = &s.worker.fresh;
+    let shard = default_shard(s, run.catalog)?;
     let querying = async {
-        let mut lease = pool.lease(Default::default(), fresh, None).await?;
-        let conn = lease.conn()?;
-        conn.plan_session(fresh, None);
-        conn.column_definitions(&table.quoted()).await
+        let mut lease = s.worker.own_lease(shard).await?;
+        lease.conn()?.column_definitions(&table.quoted()).await
     };
     let rows = s.cancellable(querying).await??;
     let (query, flavor) = ((run.text, &run.lexed.tokens[..]), s.worker.flavor.get());

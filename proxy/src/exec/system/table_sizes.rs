@@ -1,14 +1,15 @@
 //! Row counts and sizes of sharded tables, summed over their shards. Shards are queried outside the session's
 //! transaction but with its account, which sees only the tables that the user may see.
 
+use crate::exec::backend::side_connections::run_on_shard;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use futures_util::future::try_join_all;
 use router::analyze::system_tables::table_sizes::{
     SIZE_COLUMNS, SizedObject, TotalSizes, partition_expression,
 };
+use shard::ServerConn;
 use shard::commands::table_sizes::{SizeQuery, SizeRow};
-use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
 
 /// Returns the total sizes of the sharded tables among `tables`, for the rows of the information_schema
@@ -59,20 +60,4 @@ pub(crate) async fn totals(
         }
     }
     Ok(totals)
-}
-
-/// Runs a command on a pooled connection of the session's account.
-pub(super) async fn run_on_shard<T>(
-    s: &Session,
-    shard: ShardId,
-    command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
-) -> Result<T, ExecError> {
-    let (pool, fresh) = (s.worker.ready_pool(shard).await?, &s.worker.fresh);
-    let querying = async {
-        let mut lease = pool.lease(s.client.class, fresh, None).await?;
-        let conn = lease.conn()?;
-        conn.plan_session(fresh, None);
-        command(conn).await
-    };
-    Ok(s.cancellable(querying).await??)
 }

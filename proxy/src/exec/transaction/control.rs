@@ -5,42 +5,40 @@ pub(crate) use super::commit::commit_all;
 use super::{lock_tables, snapshot};
 use crate::exec::Run;
 use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::SameName;
 use errors::TransactionError;
 use futures_util::future::join_all;
-use shard::{Begin, NextTransaction, ServerConn, ShardError, TransactionEnd};
-use sql::transaction::{Completion, Transaction as Statement};
-use wire::reply::OkPacket;
+use shard::{Begin, ServerConn, ShardError, TransactionEnd};
+use sql::transaction::Transaction as Statement;
 
 /// Maximum number of savepoints per transaction.
 const SAVEPOINTS_MAX: usize = 1_000;
 
 /// Runs a transaction control statement.
 pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> ExecResult {
-    let mut outcome = Outcome::nothing();
     match t {
         Statement::Begin {
             snapshot,
             read_only,
         } => begin(s, *snapshot, *read_only, run).await?,
-        Statement::Commit(c) => {
-            let open = (
-                s.branches.transaction.open().cloned(),
-                s.branches.next.clone(),
-            );
-            commit_all(s).await?;
-            complete(s, *c, open, &mut outcome);
-        }
-        Statement::Rollback(c) => {
-            let open = (
-                s.branches.transaction.open().cloned(),
-                s.branches.next.clone(),
-            );
-            s.branches.release_readers(TransactionEnd::Rollback).await;
-            s.branches.rollback_all().await;
-            s.branches.next = None;
-            complete(s, *c, open, &mut outcome);
+        Statement::Commit(completion) | Statement::Rollback(completion) => {
+            // A chained transaction has the characteristics of this one, including those of SET TRANSACTION.
+            let begin = s.branches.transaction.open().map(|open| open.begin);
+            let next = s.branches.next.clone();
+            if matches!(t, Statement::Commit(_)) {
+                commit_all(s).await?;
+            } else {
+                s.branches.release_readers(TransactionEnd::Rollback).await;
+                s.branches.rollback_all().await;
+                s.branches.next = None;
+            }
+            if completion.chain {
+                s.branches.next = next;
+                let chained = OpenTransaction::by(begin.unwrap_or_default());
+                s.branches.transaction = Transaction::Open(chained);
+            }
+            s.client.release |= completion.release;
         }
         Statement::Savepoint(name) => savepoint(s, name).await?,
         Statement::RollbackTo(name) => {
@@ -56,8 +54,7 @@ pub(crate) async fn run(s: &mut Session, t: &Statement, run: Run<'_>) -> ExecRes
         // Refused by the planner.
         Statement::Xa => {}
     }
-    s.put_ok(OkPacket::default(), run.more);
-    Ok(outcome)
+    Ok(s.ok(run.more))
 }
 
 async fn begin(
@@ -99,22 +96,6 @@ pub(crate) async fn begin_with_snapshot(s: &mut Session, run: Run<'_>) -> Result
     };
     s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
     snapshot::open(s, run).await
-}
-
-/// Applies AND CHAIN and RELEASE. A chained transaction has the same characteristics as the one that ended,
-/// including those of SET TRANSACTION.
-fn complete(
-    s: &mut Session,
-    c: Completion,
-    (open, next): (Option<OpenTransaction>, Option<NextTransaction>),
-    outcome: &mut Outcome,
-) {
-    if c.chain {
-        s.branches.next = next;
-        let begin = open.map_or_else(Begin::default, |o| o.begin);
-        s.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
-    }
-    outcome.release = c.release;
 }
 
 /// Runs a command on all open branches in parallel. A failure aborts the transaction.

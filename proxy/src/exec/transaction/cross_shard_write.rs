@@ -1,7 +1,6 @@
 //! Atomic cross-shard writes: either all parts succeed or all are rolled back.
 
 use super::{control, key_moves};
-use crate::exec::backend::leased::ResponseInfo;
 use crate::exec::backend::request::{Request, prepare_each};
 use crate::exec::backend::{insert_id, row_numbers};
 use crate::registry::Kill;
@@ -9,7 +8,7 @@ use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::transaction::Transaction;
-use crate::session::{ExecError, Outcome, Session, err_packet};
+use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::{TransactionError, WriteError};
@@ -141,42 +140,27 @@ pub(crate) struct WriteResult {
     pub warnings: Diagnostics,
 }
 
-/// Runs the parts and sends the client one OK packet.
-pub(crate) async fn run(
-    s: &mut Session,
-    write: Write,
-    more: u16,
-) -> Result<(Outcome, ResponseInfo), ExecError> {
+/// Runs the parts and responds with one OK packet.
+pub(crate) async fn run(s: &mut Session, write: Write, more: u16) -> ExecResult {
     let shards = write.shards().collect();
     let result = execute(s, write).await?;
     Ok(respond(s, shards, result, more))
 }
 
-/// Sends the client one OK packet for the write on these shards.
+/// Responds with one OK packet for the write on these shards.
 pub(crate) fn respond(
     s: &mut Session,
     shards: SmallVec<[ShardId; 2]>,
     WriteResult { ok, warnings, .. }: WriteResult,
     more: u16,
-) -> (Outcome, ResponseInfo) {
-    let outcome = Outcome {
+) -> Outcome {
+    Outcome {
         path: Path::MultiShard,
-        row_count: Some(ok.affected_rows as i64),
         insert_id: Some(ok.last_insert_id).filter(|id| *id != 0),
         conditions: warnings.into(),
         shards,
-        ..Default::default()
-    };
-    let response = ResponseInfo {
-        micros: 0,
-        bytes: 0,
-        warnings: ok.warnings,
-        status: s.status(),
-        affected: Some(ok.affected_rows),
-        insert_id: ok.last_insert_id,
-    };
-    s.put_ok(ok, more);
-    (outcome, response)
+        ..s.ok_with(ok, more)
+    }
 }
 
 /// Rolls back the implicit transaction of a failed statement.

@@ -4,16 +4,14 @@
 use super::commit::commit_all;
 use crate::exec::backend::leased;
 use crate::exec::{Run, default_shard};
-use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::NameError;
 use futures_util::future::join_all;
 use router::Refusal;
-use router::parse::tokens::is_word;
 use shard::account::AccountId;
 use sql::lock_tables::{LockTables, LockedTable};
 use std::collections::{BTreeMap, BTreeSet};
-use wire::reply::OkPacket;
 
 /// Locks the tables. Like a server, first commits an open transaction and releases earlier table locks.
 pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> ExecResult {
@@ -53,8 +51,7 @@ pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> Ex
             return Err(stop);
         }
     }
-    s.put_ok(OkPacket::default(), run.more);
-    Ok(Outcome::nothing())
+    Ok(s.ok(run.more))
 }
 
 /// Reports the errors that a server finds while parsing, before it commits or unlocks anything.
@@ -81,11 +78,7 @@ fn account_for(s: &Session, run: Run<'_>) -> AccountId {
         s.client.privileges(run.catalog).unwrap_or_default(),
         s.client.class.account,
     );
-    let writes = run
-        .lexed
-        .tokens
-        .iter()
-        .any(|t| is_word(run.text, *t, b"WRITE"));
+    let writes = run.has_word(b"WRITE");
     if writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
         usual.ddl()
     } else {
@@ -121,8 +114,7 @@ pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> ExecResult {
         commit_all(s).await?;
     }
     unlock_all(s).await?;
-    s.put_ok(OkPacket::default(), run.more);
-    Ok(Outcome::nothing())
+    Ok(s.ok(run.more))
 }
 
 /// Releases the locks of LOCK TABLES on all shards.

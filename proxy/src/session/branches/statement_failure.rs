@@ -12,14 +12,9 @@ use errors::{SessionError, TransactionError};
 use futures_util::future::join_all;
 
 impl Branches {
-    /// After an error, asks the server whether a transaction is open. If the branch was rolled back (by a
+    /// After an error, asks the servers whether a transaction is open. If a branch was rolled back (by a
     /// deadlock, for example), rolls back all others. Under autocommit=0 the failed statement may also have
-    /// opened a transaction.
-    pub(crate) async fn check_after_error(&mut self, shard: ShardId, autocommit: bool) {
-        self.check_each_after_error(&[shard], autocommit).await;
-    }
-
-    /// Like [`Self::check_after_error`], in parallel. Returns the first shard whose branch has ended.
+    /// opened a transaction. Returns the first shard whose branch has ended.
     pub(crate) async fn check_each_after_error(
         &mut self,
         shards: &[ShardId],

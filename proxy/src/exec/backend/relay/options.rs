@@ -2,6 +2,7 @@
 
 use crate::exec::sink::RowSink;
 use crate::exec::sink::client::ClientSink;
+use crate::session::outcome::{Outcome, Path};
 use crate::session::{err_packet, global_lock_error};
 use errors::TransactionError;
 use std::cell::Cell;
@@ -36,10 +37,6 @@ pub(crate) struct RelayOptions<'a> {
     pub status_set: u16,
     /// Flags to clear in every status.
     pub status_cleared: u16,
-    /// The last insert id to report instead of the shard's.
-    pub insert_id: Option<u64>,
-    /// Leave an OK packet without an insert id in [`RelayEnd::held_ok`], for the caller to send.
-    pub holds_ok_without_id: bool,
     /// The statement may write, so its success outside a transaction may report a commit.
     pub may_write: bool,
     /// The part of the client's response to produce.
@@ -65,8 +62,6 @@ impl Default for RelayOptions<'_> {
             expect: Expect::Result,
             status_set: 0,
             status_cleared: 0,
-            insert_id: None,
-            holds_ok_without_id: false,
             may_write: false,
             part: Part::Whole,
             warnings_before: 0,
@@ -112,15 +107,13 @@ pub(crate) struct RelayEnd {
     pub has_columns: bool,
     /// The columns, for comparing several parts: their packets if relayed undecoded, otherwise their names.
     pub columns: Vec<u8>,
-    /// The (last) OK packet, as the shard sent it.
+    /// The final OK packet, which has not been sent.
     pub ok: Option<OkPacket>,
-    /// The OK packet for the client, if it has not been sent.
-    pub held_ok: Option<Box<OkPacket>>,
     /// The mark of the client's output queue before the last control packet.
     pub before_last_packet: (usize, u8),
     /// Session state changes reported by the last packet.
     pub session_state: Vec<u8>,
-    /// The ERR packet, if the statement failed.
+    /// The ERR packet, if the statement failed. It has not been sent.
     pub err: Option<ErrPacket>,
     /// Total size of the response.
     pub bytes: usize,
@@ -128,4 +121,27 @@ pub(crate) struct RelayEnd {
     pub file_bytes: u64,
     /// KILL QUERY was sent; the statement may have finished before it arrived.
     pub killed: bool,
+    /// Time from sending the request to the end of the response, if it was measured.
+    pub micros: u64,
+}
+
+impl RelayEnd {
+    /// Returns the statement's outcome, as far as the response tells it.
+    pub(crate) fn outcome(&self) -> Outcome {
+        let mut outcome = Outcome {
+            path: Path::Exclusive,
+            bytes: self.bytes,
+            error: self.err.clone().map(Box::new),
+            ..Default::default()
+        };
+        if let Some(ok) = &self.ok {
+            outcome.row_count = Some(ok.affected_rows as i64);
+            outcome.insert_id = Some(ok.last_insert_id).filter(|id| *id != 0);
+            outcome.ok = Some(Box::new(ok.clone()));
+        } else if self.has_columns && self.err.is_none() {
+            outcome.row_count = Some(-1);
+            outcome.found_rows = Some(self.rows);
+        }
+        outcome
+    }
 }

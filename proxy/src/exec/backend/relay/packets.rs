@@ -3,7 +3,6 @@
 use super::column_names::column_names;
 use super::options::{Part, RelayEnd, RelayOptions};
 use crate::session::client_io::ClientIo;
-use crate::session::global_lock_error;
 use std::task::{Context, Waker};
 use wire::caps::*;
 use wire::framer::{Control, Framer, Step};
@@ -51,12 +50,6 @@ pub(super) fn pass(
                     end.columns.extend_from_slice(&buf[at..at + n]);
                 }
                 at += n;
-                if later && columns_first && framer.is_in_rows() {
-                    framer.renumber_from(io.seq);
-                    if let Err(e) = check_columns(options, end) {
-                        return (at, Err(e));
-                    }
-                }
             }
             Step::Control(control, n) => {
                 end.bytes += n;
@@ -67,12 +60,15 @@ pub(super) fn pass(
                     return (at, Err(PassError::Malformed(e)));
                 }
                 at += n;
-                if later && columns_first && framer.is_in_rows() {
-                    framer.renumber_from(io.seq);
-                    if let Err(e) = check_columns(options, end) {
-                        return (at, Err(e));
-                    }
+                if let Some(ok) = end.ok.take_if(|_| !framer.is_done()) {
+                    io.put_ok(&ok);
                 }
+            }
+        }
+        if later && columns_first && framer.is_in_rows() {
+            framer.renumber_from(io.seq);
+            if let Err(e) = check_columns(options, end) {
+                return (at, Err(e));
             }
         }
     }
@@ -92,7 +88,7 @@ fn check_columns(options: &RelayOptions<'_>, end: &RelayEnd) -> Result<(), PassE
     }
 }
 
-/// Forwards a control packet (OK, ERR, EOF), rewritten where the client must see something else.
+/// Rewrites a control packet for the client, and forwards it. An OK or ERR packet is left in `end` instead.
 fn pass_control(
     io: &mut ClientIo,
     options: &RelayOptions<'_>,
@@ -102,9 +98,6 @@ fn pass_control(
     packet: &[u8],
 ) -> Result<(), wire::Malformed> {
     let payload = &packet[HEADER_LEN..];
-    if options.part == Part::File && control != Control::Infile {
-        return record_end(end, control, payload);
-    }
     match control {
         Control::Err => {
             let mut err = ErrPacket::decode(payload)?;
@@ -115,10 +108,15 @@ fn pass_control(
             if numbered {
                 io.seq = packet[3];
             }
-            io.put_err(&err);
             end.err = Some(err);
         }
-        Control::Ok => pass_ok(io, options, end, packet)?,
+        Control::Ok => {
+            let mut ok = OkPacket::decode(payload, true)?;
+            note_session_state(options, end, &mut ok)?;
+            ok.status = options.status(ok.status);
+            io.seq = packet[3];
+            end.ok = Some(ok);
+        }
         // The next part continues with this packet's sequence id.
         Control::RowsEnd if matches!(options.part, Part::First | Part::Middle) => {
             io.seq = packet[3]
@@ -141,40 +139,6 @@ fn pass_control(
             io.put_raw(packet);
             io.seq = packet[3].wrapping_add(1);
         }
-    }
-    Ok(())
-}
-
-fn pass_ok(
-    io: &mut ClientIo,
-    options: &RelayOptions<'_>,
-    end: &mut RelayEnd,
-    packet: &[u8],
-) -> Result<(), wire::Malformed> {
-    let mut ok = OkPacket::decode(&packet[HEADER_LEN..], true)?;
-    end.ok = Some(ok.clone());
-    note_session_state(options, end, &mut ok)?;
-    ok.status = options.status(ok.status);
-    if let Some(id) = options.insert_id.filter(|_| ok.affected_rows > 0) {
-        ok.last_insert_id = id;
-    }
-    io.seq = packet[3];
-    if options.holds_ok_without_id && ok.last_insert_id == 0 {
-        end.held_ok = Some(Box::new(ok));
-    } else {
-        io.put_ok(&ok);
-    }
-    Ok(())
-}
-
-/// Records the final packet of a statement whose result is reported to the client later.
-fn record_end(end: &mut RelayEnd, control: Control, payload: &[u8]) -> Result<(), wire::Malformed> {
-    match control {
-        Control::Err => {
-            global_lock_error::rewrite_error(end.err.insert(ErrPacket::decode(payload)?))
-        }
-        Control::Ok => end.ok = Some(OkPacket::decode(payload, true)?),
-        _ => {}
     }
     Ok(())
 }

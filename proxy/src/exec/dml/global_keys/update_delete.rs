@@ -61,7 +61,7 @@ pub(crate) async fn run(
     if let [only] = &done.responses[..] {
         done.ok.last_insert_id = only.ok.as_ref().map_or(0, |ok| ok.last_insert_id);
     }
-    let (outcome, _) = cross_shard_write::respond(s, shards.into(), done, run.more);
+    let outcome = cross_shard_write::respond(s, shards.into(), done, run.more);
     Ok(Some(Outcome {
         insert_id: outcome.insert_id.filter(|_| f.flags.sets_last_insert_id),
         ..outcome
@@ -153,7 +153,7 @@ async fn read_before(
     let request = match run.bound {
         None => Request::Query(text),
         Some(bound) => {
-            let key = statement_key(s, &text, bound.statement.database.on_servers());
+            let key = statement_key(s, &text, s.client.database.on_servers());
             bound.request_of(
                 text,
                 key,

@@ -6,11 +6,9 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
 use crate::session::{ExecError, Session};
-use router::Refusal;
 use router::bind::insert::split::Param;
 use router::plan::dml::staged_write::{Added, StagingTable, without_condition};
 use shard::prepared::ONCE;
-use sql::Lexed;
 use sql::splice::excerpt;
 use wire::reply::OkPacket;
 
@@ -40,15 +38,12 @@ pub(super) fn of_delete(
         Request::Execute(e) => &e.text,
         Request::Bulk(_) => b"",
     };
-    let lexed = Lexed::new(text, s.client.settings.mode, s.worker.flavor.get());
-    Ok(
-        match without_condition(text, &lexed.map_err(Refusal::syntax)?.tokens) {
-            Some(text) => leased::request_with(s, run, text),
-            None => {
-                // The second run raises the same warnings.
-                ok.warnings = 0;
-                same
-            }
-        },
-    )
+    Ok(match without_condition(text, &s.lex(text)?.tokens) {
+        Some(text) => leased::request_with(s, run, text),
+        None => {
+            // The second run raises the same warnings.
+            ok.warnings = 0;
+            same
+        }
+    })
 }

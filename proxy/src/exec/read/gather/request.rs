@@ -8,8 +8,7 @@ use crate::exec::session_state::session_functions;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, Session};
 use catalog::TableName;
-use router::Refusal;
-use sql::{Lexed, Statement};
+use sql::Statement;
 
 /// Builds the request for the gather connection, and creates any extra temporary tables that it needs.
 pub(in crate::exec) async fn build(
@@ -26,8 +25,7 @@ pub(in crate::exec) async fn build(
     let request = match sorted.or_else(|| gather.searches.strip_pushed_down(text, tokens)) {
         None => leased::request(s, run),
         Some(text) => {
-            let lexed = Lexed::new(&text, s.client.settings.mode, s.worker.flavor.get());
-            let tokens = lexed.map_err(Refusal::syntax)?.tokens;
+            let tokens = s.lex(&text)?.tokens;
             leased::request_with(s, run, session_functions::replace(s, &text, &tokens))
         }
     };
