@@ -398,7 +398,7 @@ pub(crate) struct Planner<'a> {
     pub names: &'a ReferencedTables,
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
     /// Refuses ambiguous identifiers and those reserved for the proxy.
     fn check_names(self, lexed: &Lexed, statement: &Statement) -> Result<(), Refusal> {
         if !lexed.matches_name_case(self.ctx.catalog.lower_case_names) {
@@ -417,7 +417,7 @@ impl Planner<'_> {
         if let Some(name) = sql::ident::ambiguous_case_name(self.text, self.tokens) {
             return Err(NameError::AmbiguousNameCase { name }.into());
         }
-        let start = sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let start = self.cursor();
         undo_trigger_filter::check(self.ctx.database, start, statement)?;
         let long = self
             .tokens
@@ -538,11 +538,7 @@ impl Planner<'_> {
 
     /// Plans LOCK TABLES: each shard locks the tables that it has.
     fn lock_tables(self, statement: &Statement) -> Result<Plan, Refusal> {
-        match sql::lock_tables::parse(sql::cursor::Cursor::new(
-            self.text,
-            self.tokens,
-            self.ctx.mode,
-        )) {
+        match sql::lock_tables::parse(self.cursor()) {
             Some(lock) => Ok(utility::local::lock_tables(lock)),
             // Let a server report the syntax error.
             None => self.rows(statement).map(|p| pinned(p, Pin::LockedTables)),
@@ -580,6 +576,11 @@ impl Planner<'_> {
     fn default_shard(&self) -> Result<ShardId, Refusal> {
         let shard = self.ctx.catalog.default_shard(self.ctx.database);
         shard.ok_or_else(no_shards)
+    }
+
+    /// A cursor at the statement's first token.
+    fn cursor(self) -> sql::cursor::Cursor<'a> {
+        sql::cursor::Cursor::new(self.text, self.tokens, self.ctx.mode)
     }
 }
 

@@ -1,10 +1,22 @@
 //! A token cursor for the hand-written parsers.
 
 use crate::budget;
-use crate::ident::{ObjectName, name_of, spelling_of};
+use crate::ident::{ObjectName, is_one_of, name_of, spelling_of};
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::string_of;
 use crate::mode::LexMode;
+
+/// True if there is a token at `at`, and it is `op`.
+pub fn is_op_at(tokens: &[Token], at: usize, op: Op) -> bool {
+    tokens.get(at).is_some_and(|t| t.kind == TokenKind::Op(op))
+}
+
+/// True if there is a token at `at`, and it is one of `words`, even after a dot.
+pub fn is_any_word_at(text: &[u8], tokens: &[Token], at: usize, words: &[&str]) -> bool {
+    budget::spend(1 + words.len() / 4);
+    let word = tokens.get(at).filter(|t| t.kind == TokenKind::Word);
+    word.is_some_and(|t| is_one_of(&text[t.range()], words))
+}
 
 /// A position in a token list. Methods consume tokens only where their documentation says so.
 #[derive(Debug, Clone, Copy)]
@@ -94,6 +106,11 @@ impl<'a> Cursor<'a> {
         self.is_word_at(0, word)
     }
 
+    /// True if the next token is one of `words`.
+    pub fn is_any(&self, words: &[&str]) -> bool {
+        words.iter().any(|word| self.is_word(word))
+    }
+
     /// Consumes `word` if it is next.
     pub fn eat(&mut self, word: &str) -> bool {
         let matched = self.is_word(word);
@@ -115,9 +132,24 @@ impl<'a> Cursor<'a> {
         words.iter().copied().find(|w| self.eat(w))
     }
 
+    /// Consumes the next token if it is one of `words`.
+    pub fn eat_any(&mut self, words: &[&str]) -> bool {
+        self.eat_one(words).is_some()
+    }
+
+    /// Consumes `word`, or fails.
+    pub fn expect_word(&mut self, word: &str) -> Option<()> {
+        self.eat(word).then_some(())
+    }
+
     /// True if the next token is `op`.
     pub fn is_op(&self, op: Op) -> bool {
         self.peek().is_some_and(|t| t.kind == TokenKind::Op(op))
+    }
+
+    /// True if the token `n` positions ahead is `op`.
+    pub fn is_op_at(&self, n: usize, op: Op) -> bool {
+        self.at(self.index + n).is_op(op)
     }
 
     /// Consumes `op` if it is next.
@@ -125,6 +157,11 @@ impl<'a> Cursor<'a> {
         let matched = self.is_op(op);
         self.index += usize::from(matched);
         matched
+    }
+
+    /// Consumes `op`, or fails.
+    pub fn expect_op(&mut self, op: Op) -> Option<()> {
+        self.eat_op(op).then_some(())
     }
 
     /// Consumes an identifier, case-folded if the servers fold names.
@@ -138,6 +175,15 @@ impl<'a> Cursor<'a> {
     pub fn spelling(&mut self) -> Option<String> {
         let name = spelling_of(self.text, self.peek()?)?;
         self.index += 1;
+        Some(name)
+    }
+
+    /// Consumes a column name, which may be qualified with its table and database.
+    pub fn column_name(&mut self) -> Option<String> {
+        let mut name = self.spelling()?;
+        while self.eat_op(Op::Dot) {
+            name = self.spelling()?;
+        }
         Some(name)
     }
 
@@ -178,11 +224,8 @@ impl<'a> Cursor<'a> {
 
     /// Consumes `( name, name, ... )`. On failure the cursor is at the offending token.
     pub fn name_list(&mut self) -> Option<Vec<String>> {
-        self.eat_op(Op::LParen).then_some(())?;
-        let mut names = vec![self.spelling()?];
-        while self.eat_op(Op::Comma) {
-            names.push(self.spelling()?);
-        }
+        self.expect_op(Op::LParen)?;
+        let names = self.list(Self::spelling)?;
         self.eat_op(Op::RParen).then_some(names)
     }
 
@@ -210,30 +253,20 @@ impl<'a> Cursor<'a> {
 
     fn names_with_lengths(&mut self) -> Option<Vec<(Option<String>, bool)>> {
         let mut at = *self;
-        if !at.eat_op(Op::LParen) {
-            return None;
-        }
-        let mut out = Vec::new();
-        loop {
-            let name = if at.is_op(Op::LParen) {
+        at.expect_op(Op::LParen)?;
+        let parts = at.list(|c| {
+            let name = if c.is_op(Op::LParen) {
                 None
             } else {
-                Some(at.spelling()?)
+                Some(c.spelling()?)
             };
-            out.push((name, at.is_op(Op::LParen)));
-            while !at.is_op(Op::Comma) && !at.is_op(Op::RParen) {
-                if at.is_op(Op::LParen) {
-                    at.skip_group()?;
-                } else {
-                    at.next()?;
-                }
-            }
-            if at.eat_op(Op::RParen) {
-                *self = at;
-                return Some(out);
-            }
-            at.next();
-        }
+            let has_length = c.is_op(Op::LParen);
+            c.skip_item()?;
+            Some((name, has_length))
+        })?;
+        at.expect_op(Op::RParen)?;
+        *self = at;
+        Some(parts)
     }
 
     /// Consumes the parenthesized group that starts at the next token.
@@ -249,6 +282,32 @@ impl<'a> Cursor<'a> {
                 return Some(());
             }
         }
+    }
+
+    /// Consumes tokens and whole groups until `stop` holds or none remain. Fails in an unclosed group.
+    pub fn skip_until(&mut self, stop: impl Fn(&Self) -> bool) -> Option<()> {
+        while self.peek().is_some() && !stop(self) {
+            if self.is_op(Op::LParen) {
+                self.skip_group()?;
+            } else {
+                self.index += 1;
+            }
+        }
+        Some(())
+    }
+
+    /// Consumes the rest of a list item, up to its comma, closing parenthesis or semicolon.
+    pub fn skip_item(&mut self) -> Option<()> {
+        self.skip_until(|c| c.is_op(Op::Comma) || c.is_op(Op::RParen) || c.is_op(Op::Semicolon))
+    }
+
+    /// Consumes `item [, item] ...`.
+    pub fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        let mut items = Vec::new();
+        while items.is_empty() || self.eat_op(Op::Comma) {
+            items.push(item(self)?);
+        }
+        Some(items)
     }
 
     /// Returns the remaining tokens.

@@ -3,7 +3,7 @@
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
 use crate::lexer::{Op, TokenKind};
-use crate::shard_by::{ClauseError, Rule, parse_rule};
+use crate::shard_by::{ClauseError, Rule, parse_rule, require};
 use std::ops::Range;
 
 mod algorithm;
@@ -14,6 +14,16 @@ pub use algorithm::AlterClauses;
 pub use alter::{AlterAction, ForeignKeyClause, ReferenceAction};
 pub use constraints::{AddedForeignKey, ConstraintClauses, DeclaredIndex};
 pub use trigger::{TriggerHead, trigger};
+
+/// The kinds of objects of a [`Ddl::Routine`].
+const ROUTINE_KINDS: [&str; 6] = [
+    "PROCEDURE",
+    "FUNCTION",
+    "TRIGGER",
+    "EVENT",
+    "SEQUENCE",
+    "PACKAGE",
+];
 
 /// A DDL statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,24 +156,12 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         eat_wait(&mut at)?;
         return Some(expect_end(at, Ddl::Truncate(table)));
     }
-    if at
-        .eat_one(&["ANALYZE", "OPTIMIZE", "CHECK", "REPAIR", "CHECKSUM"])
-        .is_some()
-    {
+    if at.eat_any(&["ANALYZE", "OPTIMIZE", "CHECK", "REPAIR", "CHECKSUM"]) {
         at.eat_one(&["NO_WRITE_TO_BINLOG", "LOCAL"]);
         at.eat_one(&["TABLE", "TABLES"])?;
-        return Some(Ok(Ddl::Maintain(object_list(&mut at)?)));
+        return Some(Ok(Ddl::Maintain(at.list(Cursor::object_name)?)));
     }
     None
-}
-
-/// Consumes a comma-separated list of object names, such as `a, b.c`.
-pub(crate) fn object_list(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
-    let mut out = vec![c.object_name()?];
-    while c.eat_op(Op::Comma) {
-        out.push(c.object_name()?);
-    }
-    Some(out)
 }
 
 fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
@@ -172,12 +170,12 @@ fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     if c.eat("TABLE") {
         return create_table(c, or_replace, temporary);
     }
-    if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
+    if c.eat_any(&["DATABASE", "SCHEMA"]) {
         return create_database(c);
     }
     let unique = c.eat("UNIQUE");
     c.eat_one(&["FULLTEXT", "SPATIAL"]);
-    if c.eat_one(&["INDEX", "KEY"]).is_some() {
+    if c.eat_any(&["INDEX", "KEY"]) {
         return create_index(c, unique).map(Ok);
     }
     skip_options(&mut c);
@@ -185,16 +183,7 @@ fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         if c.eat("VIEW") {
             return create_view(c, or_replace).map(Ok);
         }
-        let routine = [
-            "PROCEDURE",
-            "FUNCTION",
-            "TRIGGER",
-            "EVENT",
-            "SEQUENCE",
-            "PACKAGE",
-            "SERVER",
-        ];
-        if let Some(kind) = c.eat_one(&routine) {
+        if let Some(kind) = c.eat_one(&ROUTINE_KINDS).or_else(|| c.eat_one(&["SERVER"])) {
             if kind == "PACKAGE" {
                 eat_body(&mut c);
             }
@@ -212,14 +201,7 @@ pub fn routine_kind(mut c: Cursor<'_>) -> Option<&'static str> {
     c.eat_all(&["OR", "REPLACE"]);
     skip_options(&mut c);
     c.eat("TEMPORARY");
-    c.eat_one(&[
-        "PROCEDURE",
-        "FUNCTION",
-        "TRIGGER",
-        "EVENT",
-        "SEQUENCE",
-        "PACKAGE",
-    ])
+    c.eat_one(&ROUTINE_KINDS)
 }
 
 /// Skips the options between CREATE and the object type, since a definer can be named like an object type.
@@ -259,9 +241,7 @@ fn create_view(mut c: Cursor<'_>, replace: bool) -> Option<Ddl> {
     if c.is_op(Op::LParen) {
         c.skip_group()?;
     }
-    if !c.eat("AS") {
-        return None;
-    }
+    c.expect_word("AS")?;
     Some(Ddl::CreateView {
         view,
         replace,
@@ -279,11 +259,7 @@ fn create_database(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         if c.eat_all(&["DEFAULT", "SHARD"]) {
             c.eat_op(Op::Eq);
             let Some(s) = c.name_or_string() else {
-                let expected = "the name of the database's default shard";
-                return Some(Err(ClauseError {
-                    at: c.position(),
-                    expected,
-                }));
+                return Some(Err(c.error("the name of the database's default shard")));
             };
             shard = Some((start..c.end_of_last(), s));
         } else {
@@ -303,9 +279,7 @@ fn create_index(mut c: Cursor<'_>, unique: bool) -> Option<Ddl> {
     if c.eat("USING") {
         c.next();
     }
-    if !c.eat("ON") {
-        return None;
-    }
+    c.expect_word("ON")?;
     let table = c.object_name()?;
     Some(Ddl::CreateIndex {
         table,
@@ -343,10 +317,7 @@ fn create_table(
         c.skip_group()?;
         out.foreign_keys = alter::foreign_keys(c.at(open), c.index);
     }
-    match table_options(&mut c, &mut out) {
-        Ok(()) => Some(Ok(Ddl::CreateTable(out))),
-        Err(e) => Some(Err(e)),
-    }
+    Some(table_options(&mut c, &mut out).map(|()| Ddl::CreateTable(out)))
 }
 
 /// Finds the query, COMMENT and SHARD BY after the column definitions.
@@ -380,7 +351,7 @@ fn begins_query(mut c: Cursor<'_>) -> bool {
     while c.eat_op(Op::LParen) {}
     let is_with =
         c.is_word("WITH") && !(c.is_word_at(1, "SYSTEM") && c.is_word_at(2, "VERSIONING"));
-    is_with || c.eat_one(&["SELECT", "TABLE", "VALUES"]).is_some()
+    is_with || c.eat_any(&["SELECT", "TABLE", "VALUES"])
 }
 
 /// True if a table comment begins with SHARD BY.
@@ -414,9 +385,9 @@ fn comment_rule(text: &str, at: usize, fold_case: bool) -> Result<Option<Rule>, 
 
 fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     let temporary = c.eat("TEMPORARY");
-    if c.eat_one(&["TABLE", "TABLES"]).is_some() {
+    if c.eat_any(&["TABLE", "TABLES"]) {
         let if_exists = c.eat_all(&["IF", "EXISTS"]);
-        let tables = object_list(&mut c)?;
+        let tables = c.list(Cursor::object_name)?;
         eat_wait(&mut c)?;
         c.eat_one(&["RESTRICT", "CASCADE"]);
         let drop = Ddl::DropTable {
@@ -427,15 +398,14 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
         return Some(expect_end(c, drop));
     }
     if temporary && !c.is_word("SEQUENCE") {
-        let (at, expected) = (c.position(), "TABLE or SEQUENCE after DROP TEMPORARY");
-        return Some(Err(ClauseError { at, expected }));
+        return Some(Err(c.error("TABLE or SEQUENCE after DROP TEMPORARY")));
     }
-    if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
+    if c.eat_any(&["DATABASE", "SCHEMA"]) {
         let if_exists = c.eat_all(&["IF", "EXISTS"]);
         let name = c.name()?;
         return Some(expect_end(c, Ddl::DropDatabase { name, if_exists }));
     }
-    if c.eat_one(&["INDEX", "KEY"]).is_some() {
+    if c.eat_any(&["INDEX", "KEY"]) {
         c.eat_all(&["IF", "EXISTS"]);
         c.name()?;
         let table = c.eat("ON").then(|| c.object_name())??;
@@ -443,18 +413,11 @@ fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     }
     if c.eat("VIEW") {
         let if_exists = c.eat_all(&["IF", "EXISTS"]);
-        let views = object_list(&mut c)?;
+        let views = c.list(Cursor::object_name)?;
         c.eat_one(&["RESTRICT", "CASCADE"]);
         return Some(expect_end(c, Ddl::DropView { views, if_exists }));
     }
-    let kind = c.eat_one(&[
-        "PROCEDURE",
-        "FUNCTION",
-        "TRIGGER",
-        "EVENT",
-        "SEQUENCE",
-        "PACKAGE",
-    ])?;
+    let kind = c.eat_one(&ROUTINE_KINDS)?;
     c.eat_all(&["IF", "EXISTS"]);
     if kind == "TRIGGER" {
         let name = c.trigger_name()?;
@@ -474,42 +437,30 @@ fn routine_named(mut c: Cursor<'_>, kind: &str) -> Option<Ddl> {
 /// Returns `parsed` if no tokens remain. Needed for statements whose original text is not sent to the shards,
 /// because no server would reject the trailing tokens.
 pub(crate) fn expect_end<T>(c: Cursor<'_>, parsed: T) -> Result<T, ClauseError> {
-    if c.at_end() {
-        Ok(parsed)
-    } else {
-        Err(ClauseError {
-            at: c.position(),
-            expected: "the end of the statement",
-        })
-    }
+    require(c.at_end(), &c, "the end of the statement").map(|()| parsed)
 }
 
 fn rename(mut c: Cursor<'_>) -> Option<Ddl> {
     c.eat_one(&["TABLE", "TABLES"])?;
     let if_exists = c.eat_all(&["IF", "EXISTS"]);
-    let mut pairs = Vec::new();
-    loop {
+    let pairs = c.list(|c| {
         let from = c.object_name()?;
-        eat_wait(&mut c)?;
-        if !c.eat("TO") {
-            return None;
-        }
-        pairs.push((from, c.object_name()?));
-        if !c.eat_op(Op::Comma) {
-            return c.at_end().then_some(Ddl::RenameTable { pairs, if_exists });
-        }
-    }
+        eat_wait(c)?;
+        c.expect_word("TO")?;
+        Some((from, c.object_name()?))
+    })?;
+    c.at_end().then_some(Ddl::RenameTable { pairs, if_exists })
 }
 
 /// The seconds of `WAIT n` (0 for `NOWAIT`) in DROP TABLE or TRUNCATE, which shards receive without the
 /// clause. `None` without it, and for other statements.
 pub fn lock_wait_seconds(mut c: Cursor<'_>) -> Option<u32> {
     let verb = c.eat_one(&["DROP", "TRUNCATE"])?;
-    if c.eat_one(&["TABLE", "TABLES"]).is_none() && verb == "DROP" {
+    if !c.eat_any(&["TABLE", "TABLES"]) && verb == "DROP" {
         return None;
     }
     c.eat_all(&["IF", "EXISTS"]);
-    object_list(&mut c)?;
+    c.list(Cursor::object_name)?;
     match c.eat_one(&["WAIT", "NOWAIT"])? {
         "WAIT" => std::str::from_utf8(c.bytes(c.peek()?)).ok()?.parse().ok(),
         _ => Some(0),
@@ -519,7 +470,7 @@ pub fn lock_wait_seconds(mut c: Cursor<'_>) -> Option<u32> {
 /// True if RENAME TABLE or ALTER TABLE has `NOWAIT` after a table name.
 pub fn has_nowait(mut c: Cursor<'_>) -> bool {
     let mut find = || {
-        while c.eat_one(&["TABLE", "TABLES"]).is_none() {
+        while !c.eat_any(&["TABLE", "TABLES"]) {
             c.next()?;
         }
         c.eat_all(&["IF", "EXISTS"]);
@@ -531,7 +482,7 @@ pub fn has_nowait(mut c: Cursor<'_>) -> bool {
             eat_wait(&mut c)?;
             c.eat_one(&["TO"])?;
             c.object_name()?;
-            c.eat_op(Op::Comma).then_some(())?;
+            c.expect_op(Op::Comma)?;
         }
     };
     find().is_some()

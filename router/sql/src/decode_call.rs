@@ -61,9 +61,7 @@ impl DecodeCall {
 
 /// Consumes the name of a function and its opening parenthesis.
 fn opens(c: &mut Cursor<'_>, function: &str) -> bool {
-    let is_call = c
-        .peek_at(1)
-        .is_some_and(|t| t.kind == TokenKind::Op(Op::LParen));
+    let is_call = c.is_op_at(1, Op::LParen);
     is_call && c.eat(function) && c.eat_op(Op::LParen)
 }
 

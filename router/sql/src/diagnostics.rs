@@ -44,13 +44,9 @@ pub enum ConditionItem {
 
 /// Parses `GET [CURRENT] DIAGNOSTICS ...`; returns `None` for forms that session state cannot serve.
 pub fn parse(mut c: Cursor<'_>) -> Option<GetDiagnostics> {
-    if !c.eat("GET") {
-        return None;
-    }
+    c.expect_word("GET")?;
     c.eat("CURRENT");
-    if !c.eat("DIAGNOSTICS") {
-        return None;
-    }
+    c.expect_word("DIAGNOSTICS")?;
     if !c.eat("CONDITION") {
         let items = [
             ("NUMBER", StatementItem::Number),
@@ -74,20 +70,14 @@ pub fn parse(mut c: Cursor<'_>) -> Option<GetDiagnostics> {
 
 /// Parses `@a = ITEM, @b = ITEM` up to the end of the statement.
 fn list<T: Copy>(mut c: Cursor<'_>, items: &[(&str, T)]) -> Option<Vec<(String, T)>> {
-    let mut out = Vec::new();
-    loop {
+    let assignments = c.list(|c| {
         let target = c.next().filter(|t| t.kind == TokenKind::UserVar)?;
-        let name = user_variable_name(c.text.get(target.range())?)?;
-        if !c.eat_op(Op::Eq) {
-            return None;
-        }
-        let (_, item) = items.iter().find(|(word, _)| c.is_word(word))?;
-        c.next();
-        out.push((name, *item));
-        if !c.eat_op(Op::Comma) {
-            return c.at_end().then_some(out);
-        }
-    }
+        let name = user_variable_name(c.bytes(target))?;
+        c.expect_op(Op::Eq)?;
+        let (_, item) = items.iter().find(|(word, _)| c.eat(word))?;
+        Some((name, *item))
+    })?;
+    c.at_end().then_some(assignments)
 }
 
 #[cfg(test)]

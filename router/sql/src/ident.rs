@@ -78,6 +78,12 @@ pub fn quote_name(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
+/// True if `name` is one of `words`, ignoring ASCII case.
+pub fn is_one_of(name: &(impl AsRef<[u8]> + ?Sized), words: &[&str]) -> bool {
+    let is_same = |word: &&str| name.as_ref().eq_ignore_ascii_case(word.as_bytes());
+    words.iter().any(is_same)
+}
+
 /// Quotes names with backticks and joins them with commas.
 pub fn quote_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     Vec::from_iter(names.into_iter().map(|n| quote_name(n.as_ref()))).join(", ")
@@ -86,17 +92,11 @@ pub fn quote_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
 /// Quotes `value` as a string literal, valid under any sql_mode whose NO_BACKSLASH_ESCAPES setting matches
 /// `no_backslash_escapes`.
 pub fn quote_string(value: &str, no_backslash_escapes: bool) -> String {
-    let mut out = String::with_capacity(value.len() + 2);
-    out.push('\'');
-    for c in value.chars() {
-        match c {
-            '\'' => out.push_str("''"),
-            '\\' if !no_backslash_escapes => out.push_str("\\\\"),
-            c => out.push(c),
-        }
+    let mut escaped = value.replace('\'', "''");
+    if !no_backslash_escapes {
+        escaped = escaped.replace('\\', "\\\\");
     }
-    out.push('\'');
-    out
+    format!("'{escaped}'")
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! Positions are token indexes, so that a cached plan serves every statement with the same digest.
 
+use crate::TokenRange;
 use crate::cursor::Cursor;
 use crate::decode_call::{DecodeCall, DecodeCallSite};
 use crate::ident::ObjectName;
@@ -140,11 +141,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
     loop {
         if c.eat("IGNORE") {
             ignore = true;
-        } else if c
-            .eat_one(&["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"])
-            .is_none()
-            && !eat_hint(&mut c)
-        {
+        } else if !c.eat_any(&["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"]) && !eat_hint(&mut c) {
             break;
         }
     }
@@ -196,23 +193,11 @@ fn eat_hint(c: &mut Cursor<'_>) -> bool {
 /// Parses a column list such as `(a, t.b)`, which may be empty.
 fn column_list(c: &mut Cursor<'_>) -> Option<Vec<String>> {
     c.eat_op(Op::LParen);
-    let mut out = Vec::new();
     if c.eat_op(Op::RParen) {
-        return Some(out);
+        return Some(Vec::new());
     }
-    loop {
-        let mut name = c.spelling()?;
-        while c.eat_op(Op::Dot) {
-            name = c.spelling()?;
-        }
-        out.push(name);
-        if c.eat_op(Op::RParen) {
-            return Some(out);
-        }
-        if !c.eat_op(Op::Comma) {
-            return None;
-        }
-    }
+    let names = c.list(Cursor::column_name)?;
+    c.eat_op(Op::RParen).then_some(names)
 }
 
 fn source(
@@ -221,14 +206,8 @@ fn source(
     params: &mut u16,
 ) -> Option<InsertSource> {
     if c.eat("VALUES") || c.eat("VALUE") {
-        let mut rows = Vec::new();
-        loop {
-            c.eat("ROW");
-            rows.push(row(c, params)?);
-            if !c.eat_op(Op::Comma) {
-                return Some(InsertSource::Values(Arc::new(rows)));
-            }
-        }
+        let rows = c.list(|c| row(c, params))?;
+        return Some(InsertSource::Values(Arc::new(rows)));
     }
     if c.eat("SET") {
         let (names, values) = assignments(c, params)?;
@@ -260,23 +239,15 @@ fn skip_query(c: &mut Cursor<'_>, params: &mut u16) -> Option<()> {
 }
 
 fn row(c: &mut Cursor<'_>, params: &mut u16) -> Option<Row> {
+    c.eat("ROW");
     let start = c.index as u32;
     let first = *params;
-    if !c.eat_op(Op::LParen) {
-        return None;
-    }
+    c.expect_op(Op::LParen)?;
     let mut values = Vec::new();
     if !c.is_op(Op::RParen) {
-        loop {
-            values.push(value(c, params)?);
-            if !c.eat_op(Op::Comma) {
-                break;
-            }
-        }
+        values = c.list(|c| value(c, params))?;
     }
-    if !c.eat_op(Op::RParen) {
-        return None;
-    }
+    c.expect_op(Op::RParen)?;
     values.shrink_to_fit();
     Some(Row {
         tokens: start..c.index as u32,
@@ -300,13 +271,7 @@ fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
             TokenKind::Word if depth == 0 && c.is_word("ON") && c.is_word_at(1, "DUPLICATE") => {
                 break;
             }
-            TokenKind::Word
-                if depth == 0
-                    && !is_qualified(c)
-                    && (c.is_word("RETURNING") || c.is_word("AS")) =>
-            {
-                break;
-            }
+            TokenKind::Word if depth == 0 && c.is_any(&["RETURNING", "AS"]) => break,
             _ => {}
         }
         c.next();
@@ -326,25 +291,13 @@ fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
     })
 }
 
-/// True after a dot, where every word is an identifier.
-fn is_qualified(c: &Cursor<'_>) -> bool {
-    c.at(c.index.saturating_sub(1)).is_op(Op::Dot)
-}
-
 fn value_kind(at: &Cursor<'_>, count: usize, param: u16) -> Option<ValueKind> {
     let first = at.peek().filter(|_| count > 0)?;
-    if count == 2 && at.is_op(Op::Minus) {
-        let second = at.peek_at(1)?;
-        let number = matches!(
-            second.kind,
-            TokenKind::Int | TokenKind::Decimal | TokenKind::Float
-        );
-        if number {
-            return Some(ValueKind::Literal {
-                token: at.index as u32 + 1,
-                negated: true,
-            });
-        }
+    if count == 2 && at.is_op(Op::Minus) && at.peek_at(1)?.is_number() {
+        return Some(ValueKind::Literal {
+            token: at.index as u32 + 1,
+            negated: true,
+        });
     }
     if count != 1 {
         return Some(ValueKind::Expression);
@@ -362,21 +315,12 @@ fn value_kind(at: &Cursor<'_>, count: usize, param: u16) -> Option<ValueKind> {
 }
 
 fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec<Value>)> {
-    let (mut names, mut values) = (Vec::new(), Vec::new());
-    loop {
-        let mut name = c.spelling()?;
-        while c.eat_op(Op::Dot) {
-            name = c.spelling()?;
-        }
-        names.push(name);
-        if !c.eat_op(Op::Eq) && !c.eat_op(Op::Assign) {
-            return None;
-        }
-        values.push(value(c, params)?);
-        if !c.eat_op(Op::Comma) {
-            return Some((names, values));
-        }
-    }
+    let pairs = c.list(|c| {
+        let name = c.column_name()?;
+        c.expect_op(Op::Eq).or_else(|| c.expect_op(Op::Assign))?;
+        Some((name, value(c, params)?))
+    })?;
+    Some(pairs.into_iter().unzip())
 }
 
 fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
@@ -402,14 +346,7 @@ fn tail_clauses(c: &mut Cursor<'_>) -> Option<(Option<Vec<String>>, bool)> {
 
 /// Converts a token range to a byte range.
 pub fn bytes_of(tokens: &[Token], range: &Range<u32>) -> Range<usize> {
-    let first = tokens
-        .get(range.start as usize)
-        .map_or(0, |t| t.start as usize);
-    let last = range
-        .end
-        .checked_sub(1)
-        .and_then(|i| tokens.get(i as usize));
-    first..last.map_or(first, |t| t.end as usize).max(first)
+    TokenRange::new(range.start, range.end).bytes(tokens)
 }
 
 #[cfg(test)]

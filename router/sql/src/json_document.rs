@@ -121,7 +121,7 @@ fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str>
         let exact = kind.expression(value);
         let (exact, cost) =
             exact.ok_or("it contains a value that no SQL expression can reproduce")?;
-        let path = scalar::hex(tree.path_of(n).as_bytes());
+        let path = crate::literal::hex(tree.path_of(n).as_bytes());
         sql += &format!(",_utf8mb4 x'{path}',{exact}");
         tables_cost += cost;
         if sql.len() + tables_cost > COST_MAX {

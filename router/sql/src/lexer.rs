@@ -105,6 +105,12 @@ impl Token {
         use TokenKind::*;
         matches!(self.kind, Str | Int | Decimal | Float | Hex | Bit)
     }
+
+    /// True for a number in decimal notation.
+    pub fn is_number(self) -> bool {
+        use TokenKind::*;
+        matches!(self.kind, Int | Decimal | Float)
+    }
 }
 
 /// Maximum number of tokens in a query. It bounds the memory for the rows of a bulk INSERT.
@@ -316,11 +322,7 @@ impl Lexer<'_, '_> {
                 _ => {}
             }
         }
-        let mut end = start + 1;
-        while end < self.text.len() && self.is_in_name(self.text[end]) {
-            end += 1;
-        }
-        self.push(TokenKind::Word, start, end);
+        self.name(start);
         Ok(())
     }
 
@@ -337,7 +339,7 @@ impl Lexer<'_, '_> {
     fn number(&mut self) {
         let start = self.pos;
         if self.after_dot(start) {
-            return self.digits_name(start);
+            return self.name(start);
         }
         if self.text[start] == b'0' && matches!(self.at(start + 1), b'x' | b'b') {
             let hex = self.at(start + 1) == b'x';
@@ -348,15 +350,12 @@ impl Lexer<'_, '_> {
                     matches!(b, b'0' | b'1')
                 }
             };
-            let mut end = start + 2;
-            while end < self.text.len() && ok(self.text[end]) {
-                end += 1;
-            }
+            let end = self.end_of(start + 2, ok);
             if end > start + 2 && !self.is_in_name(self.at(end)) {
                 let kind = if hex { TokenKind::Hex } else { TokenKind::Bit };
                 return self.push(kind, start, end);
             }
-            return self.digits_name(start);
+            return self.name(start);
         }
         let mut end = self.digits(start);
         let mut kind = TokenKind::Int;
@@ -372,16 +371,27 @@ impl Lexer<'_, '_> {
             }
         }
         if kind == TokenKind::Int && end < self.text.len() && self.is_in_name(self.text[end]) {
-            return self.digits_name(start);
+            return self.name(start);
         }
         self.push(kind, start, end);
     }
 
-    fn digits(&self, mut i: usize) -> usize {
-        while self.at(i).is_ascii_digit() {
-            i += 1;
+    fn digits(&self, start: usize) -> usize {
+        self.end_of(start, |b| b.is_ascii_digit())
+    }
+
+    /// The end of the run of bytes from `start` that `accepts`.
+    fn end_of(&self, start: usize, accepts: impl Fn(u8) -> bool) -> usize {
+        let mut end = start;
+        while end < self.text.len() && accepts(self.text[end]) {
+            end += 1;
         }
-        i
+        end
+    }
+
+    fn name(&mut self, start: usize) {
+        let end = self.end_of(start, |b| self.is_in_name(b));
+        self.push(TokenKind::Word, start, end.max(start + 1));
     }
 
     fn after_dot(&self, start: usize) -> bool {
@@ -389,14 +399,6 @@ impl Lexer<'_, '_> {
             return false;
         };
         last.kind == TokenKind::Op(Op::Dot) && last.end as usize == start
-    }
-
-    fn digits_name(&mut self, start: usize) {
-        let mut end = start;
-        while end < self.text.len() && self.is_in_name(self.text[end]) {
-            end += 1;
-        }
-        self.push(TokenKind::Word, start, end.max(start + 1));
     }
 
     fn quoted(&mut self, quote: u8, kind: TokenKind, start: usize) -> Result<(), LexError> {
@@ -420,9 +422,7 @@ impl Lexer<'_, '_> {
     }
 
     fn skip_line(&mut self) {
-        while self.pos < self.text.len() && self.text[self.pos] != b'\n' {
-            self.pos += 1;
-        }
+        self.pos = self.end_of(self.pos, |b| b != b'\n');
     }
 
     fn comment(&mut self) -> Result<(), LexError> {
@@ -430,10 +430,7 @@ impl Lexer<'_, '_> {
         let maria = self.at(start + 2) == b'M' && self.at(start + 3) == b'!';
         if self.at(start + 2) == b'!' || maria {
             let digits = start + if maria { 4 } else { 3 };
-            let mut end = digits;
-            while end < digits + 6 && self.at(end).is_ascii_digit() {
-                end += 1;
-            }
+            let mut end = self.digits(digits).min(digits + 6);
             if end < digits + 5 {
                 end = digits;
             }
@@ -545,10 +542,7 @@ impl Lexer<'_, '_> {
             self.push(kind, start, end);
             return Ok(());
         }
-        let mut end = self.pos;
-        while end < self.text.len() && (self.is_in_name(self.text[end]) || self.text[end] == b'.') {
-            end += 1;
-        }
+        let end = self.end_of(self.pos, |b| self.is_in_name(b) || b == b'.');
         if end == self.pos {
             self.push(TokenKind::Op(Op::At), start, self.pos);
         } else {

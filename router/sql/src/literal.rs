@@ -68,6 +68,12 @@ pub fn quoted(text: &[u8], mode: LexMode) -> Vec<u8> {
     out
 }
 
+/// Formats bytes as lower-case hexadecimal digits.
+pub fn hex(bytes: &[u8]) -> String {
+    let nibbles = bytes.iter().flat_map(|b| [b >> 4, b & 15]);
+    String::from_iter(nibbles.filter_map(|n| char::from_digit(n.into(), 16)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

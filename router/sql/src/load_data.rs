@@ -16,15 +16,11 @@ pub struct Load {
 
 /// Parses LOAD DATA or LOAD XML; returns `None` for other statements.
 pub fn parse(mut c: Cursor<'_>) -> Option<Load> {
-    if !c.eat("LOAD") {
-        return None;
-    }
+    c.expect_word("LOAD")?;
     c.eat_one(&["DATA", "XML"])?;
     c.eat_one(&["LOW_PRIORITY", "CONCURRENT"]);
     let local = c.eat("LOCAL");
-    if !c.eat("INFILE") {
-        return None;
-    }
+    c.expect_word("INFILE")?;
     c.string()?;
     let replace = c.eat("REPLACE");
     c.eat("IGNORE");

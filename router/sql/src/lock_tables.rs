@@ -2,7 +2,6 @@
 
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
-use crate::lexer::Op;
 use std::ops::Range;
 
 /// LOCK TABLES.
@@ -27,31 +26,25 @@ pub struct LockedTable {
 
 /// Parses LOCK TABLES; returns `None` for other statements and for invalid syntax.
 pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
-    if !c.eat("LOCK") {
-        return None;
-    }
+    c.expect_word("LOCK")?;
     c.eat_one(&["TABLES", "TABLE"])?;
-    let mut tables = Vec::new();
-    loop {
+    let tables = c.list(|c| {
         let start = c.position();
         let table = c.object_name()?;
         let mut alias = table.name.clone();
-        if !is_kind(&c) {
+        if !c.is_any(&["READ", "WRITE", "LOW_PRIORITY"]) {
             c.eat("AS");
             alias = c.name()?;
         }
-        kind(&mut c)?;
+        kind(c)?;
         // Extend the range to the comma, because dumps put LOCAL in a version comment.
         let range = start..c.position();
-        tables.push(LockedTable {
+        Some(LockedTable {
             table,
             alias,
             range,
-        });
-        if !c.eat_op(Op::Comma) {
-            break;
-        }
-    }
+        })
+    })?;
     let start = c.position();
     let tail = match () {
         () if c.at_end() => start..start,
@@ -65,21 +58,13 @@ pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
     c.at_end().then_some(LockTables { tables, tail })
 }
 
-fn is_kind(c: &Cursor<'_>) -> bool {
-    ["READ", "WRITE", "LOW_PRIORITY"]
-        .iter()
-        .any(|w| c.is_word(w))
-}
-
 fn kind(c: &mut Cursor<'_>) -> Option<()> {
     if c.eat("READ") {
         c.eat("LOCAL");
         return Some(());
     }
     c.eat("LOW_PRIORITY");
-    if !c.eat("WRITE") {
-        return None;
-    }
+    c.expect_word("WRITE")?;
     c.eat("CONCURRENT");
     Some(())
 }

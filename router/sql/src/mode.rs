@@ -169,12 +169,6 @@ impl Flavor {
         }
     }
 
-    /// True if, after a crash, the binary log and the storage engine agree on XA transactions: MySQL since
-    /// 8.0.30 (WL#11300), no MariaDB (MDEV-32020).
-    pub fn has_crash_safe_xa(&self) -> bool {
-        !self.mariadb && self.version >= 80_030
-    }
-
     /// The name of the isolation level system variable.
     pub fn isolation_variable(&self) -> &'static str {
         if self.mariadb {

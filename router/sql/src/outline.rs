@@ -140,12 +140,15 @@ impl<'a> Outline<'a> {
 
     /// Splits `range` at its top-level commas.
     pub fn list(&self, range: TokenRange) -> Vec<TokenRange> {
-        let commas = self.top_level(range).filter(|i| self.is_op(*i, Op::Comma));
+        self.split(range, |at| self.is_op(at, Op::Comma))
+    }
+
+    fn split(&self, range: TokenRange, is_separator: impl Fn(u32) -> bool) -> Vec<TokenRange> {
         let mut start = range.start;
         let mut out = Vec::new();
-        for comma in commas {
-            out.push(TokenRange::new(start, comma));
-            start = comma + 1;
+        for at in self.top_level(range).filter(|at| is_separator(*at)) {
+            out.push(TokenRange::new(start, at));
+            start = at + 1;
         }
         out.push(TokenRange::new(start, range.end));
         out

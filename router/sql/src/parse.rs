@@ -20,11 +20,13 @@ use self::dialect::BoundedDialect;
 use self::hazard::hazard;
 use self::prefix_operator::{Prefix, operand_end};
 use crate::budget;
-use crate::ident::name_of;
+use crate::cursor::{Cursor, is_any_word_at, is_op_at};
+use crate::ident::{is_one_of, name_of};
 use crate::lexer::{Op, Token, TokenKind};
 use crate::literal::unescape;
 use crate::mode::LexMode;
 use crate::name_case::stored_name;
+use crate::outline::SELECT_MODIFIERS;
 use sqlparser::ast::Statement as Ast;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token as Pt, TokenWithSpan, Word};
@@ -139,69 +141,38 @@ fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithS
     out
 }
 
-/// SELECT modifiers that affect only execution, not the result rows.
-const SELECT_MODIFIERS: [&str; 8] = [
-    "HIGH_PRIORITY",
-    "STRAIGHT_JOIN",
-    "SQL_SMALL_RESULT",
-    "SQL_BIG_RESULT",
-    "SQL_BUFFER_RESULT",
-    "SQL_CACHE",
-    "SQL_NO_CACHE",
-    "SQL_CALC_FOUND_ROWS",
-];
+/// The SELECT modifiers that affect the result rows. The others affect only execution.
+const QUANTIFIERS: [&str; 4] = ["ALL", "DISTINCT", "DISTINCTROW", "UNIQUE"];
 /// UPDATE and DELETE modifiers that affect only execution, plus IGNORE, which applies to each row separately.
 const WRITE_MODIFIERS: [&str; 3] = ["LOW_PRIORITY", "QUICK", "IGNORE"];
 
 /// True for a modifier after its verb. sqlparser would mistake it for a column or table name, or
 /// STRAIGHT_JOIN for a join.
 pub fn is_modifier(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let word = |i: usize, list: &[&str]| {
-        budget::spend(1);
-        let t = tokens[i];
-        let w = &text[t.range()];
-        t.kind == TokenKind::Word && list.iter().any(|m| w.eq_ignore_ascii_case(m.as_bytes()))
-    };
-    let preceding = |list: &[&str], also: &[&str]| {
-        if word(at, list) {
-            (0..at).rev().find(|i| !word(*i, list) && !word(*i, also))
-        } else {
-            None
-        }
-    };
-    if let Some(verb) = preceding(&WRITE_MODIFIERS, &[]) {
-        return word(verb, &["UPDATE", "DELETE"]) && verb == verb_at(text, tokens);
+    let word = |i: usize, list: &[&str]| is_any_word_at(text, tokens, i, list);
+    let verb_before = |modifiers: &[&str]| (0..at).rfind(|i| !word(*i, modifiers));
+    if word(at, &WRITE_MODIFIERS) {
+        return verb_before(&WRITE_MODIFIERS)
+            .is_some_and(|i| word(i, &["UPDATE", "DELETE"]) && i == verb_at(text, tokens));
     }
-    preceding(
-        &SELECT_MODIFIERS,
-        &["ALL", "DISTINCT", "DISTINCTROW", "UNIQUE"],
-    )
-    .is_some_and(|i| {
-        let qualified = i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
-        word(i, &["SELECT"]) && !qualified
-    })
+    let start = Cursor::new(text, tokens, LexMode::default());
+    word(at, &SELECT_MODIFIERS)
+        && !word(at, &QUANTIFIERS)
+        && verb_before(&SELECT_MODIFIERS).is_some_and(|i| start.is_word_at(i, "SELECT"))
 }
 
 /// True for the MOD operator, which sqlparser supports only as `%`. The MOD function has two arguments.
 fn is_mod_operator(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let op = |i: usize, op| is_op_at(tokens, i, op);
     if !is_word(text, tokens, at, b"MOD") || at == 0 || op(at - 1, Op::Dot) || op(at + 1, Op::Dot) {
         return false;
     }
     if !op(at + 1, Op::LParen) || is_word(text, tokens, at + 2, b"SELECT") {
         return true;
     }
-    let mut depth = 0usize;
-    for t in &tokens[at + 1..] {
-        match t.kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) if depth == 1 => break,
-            TokenKind::Op(Op::RParen) => depth -= 1,
-            TokenKind::Op(Op::Comma) if depth == 1 => return false,
-            _ => {}
-        }
-    }
-    true
+    let mut argument = Cursor::new(text, tokens, LexMode::default()).at(at + 2);
+    argument.skip_item();
+    !argument.is_op(Op::Comma)
 }
 
 /// Returns the indexes of the tokens outside parentheses.
@@ -268,10 +239,7 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
     let (mut is_chain, mut enclosing) = (false, Vec::new());
     let mut follows_value = false;
     for t in tokens {
-        let is = |list: &[&str]| {
-            let word = &text[t.range()];
-            list.iter().any(|w| word.eq_ignore_ascii_case(w.as_bytes()))
-        };
+        let is = |list: &[&str]| is_one_of(&text[t.range()], list);
         match t.kind {
             TokenKind::Op(Op::LParen) => {
                 enclosing.push(std::mem::take(&mut is_chain));
@@ -347,7 +315,7 @@ fn starts_set_operand(text: &[u8], tokens: &[Token], at: usize) -> bool {
 fn convert_reserved_word(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt> {
     const VALUES: [&[u8]; 4] = [b"UTC_DATE", b"UTC_TIME", b"UTC_TIMESTAMP", b"CURRENT_USER"];
     let is = |word: &[u8]| is_word(text, tokens, at, word);
-    let is_op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let is_op = |i: usize, op| is_op_at(tokens, i, op);
     if is_op(at.wrapping_sub(1), Op::Dot) || is_op(at + 1, Op::Dot) {
         return None;
     }

@@ -15,11 +15,9 @@ pub struct Resolve {
 /// Parses RESOLVE TRANSACTION; returns `None` for other statements.
 pub fn parse(mut c: Cursor<'_>) -> Option<Result<Resolve, ClauseError>> {
     c.eat_all(&["RESOLVE", "TRANSACTION"]).then(|| {
-        let transaction = c.string();
-        let transaction = expect_some(&c, transaction, "the name of the transaction, in quotes")?;
-        let word = c.eat_one(&["UNDO", "KEEP"]);
-        let word = expect_some(&c, word, "UNDO or KEEP")?;
-        require(&c, c.at_end(), "nothing may follow UNDO or KEEP")?;
+        let transaction = expect_some(c.string(), &c, "the name of the transaction, in quotes")?;
+        let word = expect_some(c.eat_one(&["UNDO", "KEEP"]), &c, "UNDO or KEEP")?;
+        require(c.at_end(), &c, "nothing may follow UNDO or KEEP")?;
         let keep = word == "KEEP";
         Ok(Resolve { transaction, keep })
     })

@@ -72,17 +72,11 @@ pub enum Set {
 
 /// Parses a SET statement; returns `None` for other statements and for unrecognized syntax.
 pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
-    if !c.eat("SET") {
-        return None;
-    }
+    c.expect_word("SET")?;
     if c.is_word("PASSWORD") || c.is_word("ROLE") || c.is_word("DEFAULT") {
         return None;
     }
-    if c.is_word("STATEMENT")
-        && !c
-            .peek_at(1)
-            .is_some_and(|t| t.kind == TokenKind::Op(Op::Eq))
-    {
+    if c.is_word("STATEMENT") && !c.is_op_at(1, Op::Eq) {
         return skip_head(&mut c).map(|()| Set::Statement(c.index));
     }
     let (mut out, whole) = (Vec::new(), c);
@@ -90,7 +84,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
         if c.is_word("GLOBAL") || c.is_word("PERSIST") || c.is_word("PERSIST_ONLY") {
             return Some(Set::Global(global::assignments(whole)));
         }
-        let session = c.eat_one(&["SESSION", "LOCAL"]).is_some();
+        let session = c.eat_any(&["SESSION", "LOCAL"]);
         let item = if c.is_word("TRANSACTION") {
             transaction(&mut c, session)?
         } else {
@@ -103,9 +97,7 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
         if c.at_end() {
             return Some(Set::Session(out));
         }
-        if !c.eat_op(Op::Comma) {
-            return None;
-        }
+        c.expect_op(Op::Comma)?;
     }
 }
 
@@ -158,19 +150,13 @@ fn transaction(c: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
                 read_only,
             }));
         }
-        if !c.eat_op(Op::Comma) {
-            return None;
-        }
+        c.expect_op(Op::Comma)?;
     }
 }
 
 /// Parses one assignment; returns `Some(None)` if it is global.
 fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
-    if c.is_word("NAMES")
-        && !c
-            .peek_at(1)
-            .is_some_and(|t| t.kind == TokenKind::Op(Op::Eq))
-    {
+    if c.is_word("NAMES") && !c.is_op_at(1, Op::Eq) {
         c.next();
         if c.eat("DEFAULT") {
             return Some(Some(constant(SetTarget::Names {
@@ -214,16 +200,7 @@ fn value(c: &mut Cursor<'_>) -> Option<(Range<usize>, SetValueKind)> {
     }
     let start = c.position();
     let first = c.index;
-    let mut depth = 0usize;
-    while let Some(t) = c.peek() {
-        match t.kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) => depth = depth.checked_sub(1)?,
-            TokenKind::Op(Op::Comma | Op::Semicolon) if depth == 0 => break,
-            _ => {}
-        }
-        c.next();
-    }
+    c.skip_item();
     let value = start..c.end_of_last();
     if c.index == first {
         return None;
@@ -281,11 +258,7 @@ fn value_kind(c: &Cursor<'_>, first: usize) -> SetValueKind {
     let Some(t) = at.peek() else {
         return SetValueKind::Expression;
     };
-    let number = matches!(
-        t.kind,
-        TokenKind::Int | TokenKind::Decimal | TokenKind::Float
-    );
-    if count == 2 && signed && number {
+    if count == 2 && signed && t.is_number() {
         return SetValueKind::Constant;
     }
     if count != 1 {
@@ -293,7 +266,7 @@ fn value_kind(c: &Cursor<'_>, first: usize) -> SetValueKind {
     }
     match t.kind {
         TokenKind::Word if c.bytes(t).eq_ignore_ascii_case(b"DEFAULT") => SetValueKind::Default,
-        TokenKind::Word if BARE_FUNCTIONS.iter().any(|f| at.is_word(f)) => SetValueKind::Expression,
+        TokenKind::Word if at.is_any(&BARE_FUNCTIONS) => SetValueKind::Expression,
         TokenKind::Word => SetValueKind::Constant,
         _ if t.is_literal() => SetValueKind::Constant,
         _ => SetValueKind::Expression,

@@ -166,23 +166,28 @@ pub struct ClauseError {
     pub expected: &'static str,
 }
 
+impl Cursor<'_> {
+    /// A syntax error at the next token.
+    pub(crate) fn error(&self, expected: &'static str) -> ClauseError {
+        let at = self.position();
+        ClauseError { at, expected }
+    }
+}
+
 pub(crate) fn expect_some<T>(
-    c: &Cursor<'_>,
     v: Option<T>,
+    c: &Cursor<'_>,
     expected: &'static str,
 ) -> Result<T, ClauseError> {
-    v.ok_or(ClauseError {
-        at: c.position(),
-        expected,
-    })
+    v.ok_or(c.error(expected))
 }
 
 pub(crate) fn require(
-    c: &Cursor<'_>,
     matched: bool,
+    c: &Cursor<'_>,
     expected: &'static str,
 ) -> Result<(), ClauseError> {
-    expect_some(c, matched.then_some(()), expected)
+    expect_some(matched.then_some(()), c, expected)
 }
 
 /// Parses the rule after SHARD BY, up to the end of the statement.
@@ -191,8 +196,7 @@ pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
         let columns = columns(c)?;
         let mut shards = Vec::new();
         if c.eat("ON") {
-            let list = c.name_list();
-            shards = expect_some(c, list, "a list of shards: ON (s1, s2)")?;
+            shards = expect_some(c.name_list(), c, "a list of shards: ON (s1, s2)")?;
         }
         ShardBy::Hash { columns, shards }
     } else if c.eat("RANGE") {
@@ -208,46 +212,37 @@ pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
     } else if c.eat("REFERENCE") {
         ShardBy::Reference
     } else if c.eat("SINGLE") {
-        let shard = if c.eat("ON") {
-            Some(shard_name(c)?)
-        } else {
-            None
-        };
+        let shard = c.eat("ON").then(|| shard_name(c)).transpose()?;
         ShardBy::Single { shard }
     } else {
         let expected = "SHARD BY must be followed by HASH, RANGE, LIST, REFERENCE or SINGLE";
-        return Err(ClauseError {
-            at: c.position(),
-            expected,
-        });
+        return Err(c.error(expected));
     };
     let mut with = None;
     let has_key = !matches!(by, ShardBy::Reference | ShardBy::Single { .. });
     if has_key && c.eat("WITH") {
         let name = c.object_name();
         with = Some(expect_some(
-            c,
             name,
+            c,
             "WITH must be followed by the table whose table group to join",
         )?);
     }
     let options = RuleOptions::parse(c)?;
-    require(c, c.at_end(), "nothing may follow the SHARD BY clause")?;
+    require(c.at_end(), c, "nothing may follow the SHARD BY clause")?;
     Ok(Rule { by, with, options })
 }
 
 fn columns(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
-    let list = c.name_list();
     expect_some(
+        c.name_list(),
         c,
-        list,
         "the sharding key: column names in parentheses, for example (user_id); expressions are not supported",
     )
 }
 
 fn shard_name(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
-    let name = c.name_or_string();
-    expect_some(c, name, "the name of a shard")
+    expect_some(c.name_or_string(), c, "the name of a shard")
 }
 
 fn parts<T>(
@@ -255,30 +250,25 @@ fn parts<T>(
     one: fn(&mut Cursor<'_>, String) -> Result<T, ClauseError>,
 ) -> Result<Vec<T>, ClauseError> {
     let expected = "partitions in parentheses: (PARTITION name VALUES ... ON shard, ...)";
-    let open = c.eat_op(Op::LParen);
-    require(c, open, expected)?;
+    require(c.eat_op(Op::LParen), c, expected)?;
     let mut out = Vec::new();
     loop {
-        let matched = c.eat("PARTITION");
-        require(c, matched, "PARTITION")?;
-        let name = c.spelling();
-        let name = expect_some(c, name, "the partition's name")?;
+        require(c.eat("PARTITION"), c, "PARTITION")?;
+        let name = expect_some(c.spelling(), c, "the partition's name")?;
         out.push(one(c, name)?);
         if c.eat_op(Op::RParen) {
             return Ok(out);
         }
-        let matched = c.eat_op(Op::Comma);
         require(
+            c.eat_op(Op::Comma),
             c,
-            matched,
             "a comma or the closing parenthesis of the partitions",
         )?;
     }
 }
 
 fn on_shard(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
-    let matched = c.eat("ON");
-    require(c, matched, "ON and the shard that holds the partition")?;
+    require(c.eat("ON"), c, "ON and the shard that holds the partition")?;
     shard_name(c)
 }
 
@@ -288,8 +278,11 @@ fn range_part(c: &mut Cursor<'_>, name: String) -> Result<RangePart, ClauseError
 }
 
 fn range_bound(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
-    let matched = c.eat_all(&["VALUES", "LESS", "THAN"]);
-    require(c, matched, "VALUES LESS THAN (bound)")?;
+    require(
+        c.eat_all(&["VALUES", "LESS", "THAN"]),
+        c,
+        "VALUES LESS THAN (bound)",
+    )?;
     if c.eat("MAXVALUE") {
         Ok(vec![RuleValue::MaxValue])
     } else {
@@ -310,13 +303,14 @@ fn list_values(c: &mut Cursor<'_>) -> Result<Option<Vec<Vec<RuleValue>>>, Clause
     if c.eat("DEFAULT") {
         return Ok(None);
     }
-    let matched = c.eat_all(&["VALUES", "IN"]);
-    require(c, matched, "VALUES IN (values), or DEFAULT")?;
+    require(
+        c.eat_all(&["VALUES", "IN"]),
+        c,
+        "VALUES IN (values), or DEFAULT",
+    )?;
     let mut values = Vec::new();
-    require(c, c.is_op(Op::LParen), "values in parentheses")?;
-    let tuples = c
-        .peek_at(1)
-        .is_some_and(|t| t.kind == TokenKind::Op(Op::LParen));
+    require(c.is_op(Op::LParen), c, "values in parentheses")?;
+    let tuples = c.is_op_at(1, Op::LParen);
     if tuples {
         c.next();
         loop {
@@ -324,8 +318,7 @@ fn list_values(c: &mut Cursor<'_>) -> Result<Option<Vec<Vec<RuleValue>>>, Clause
             if c.eat_op(Op::RParen) {
                 break;
             }
-            let matched = c.eat_op(Op::Comma);
-            require(c, matched, "a comma between tuples")?;
+            require(c.eat_op(Op::Comma), c, "a comma between tuples")?;
         }
     } else {
         values = tuple(c)?.into_iter().map(|v| vec![v]).collect();
@@ -334,19 +327,20 @@ fn list_values(c: &mut Cursor<'_>) -> Result<Option<Vec<Vec<RuleValue>>>, Clause
 }
 
 fn tuple(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
-    let matched = c.eat_op(Op::LParen);
-    require(c, matched, "values in parentheses")?;
+    require(c.eat_op(Op::LParen), c, "values in parentheses")?;
     let mut out = Vec::new();
     loop {
-        let v = value(c);
-        out.push(expect_some(c, v, "a number, a string, NULL or MAXVALUE")?);
+        out.push(expect_some(
+            value(c),
+            c,
+            "a number, a string, NULL or MAXVALUE",
+        )?);
         if c.eat_op(Op::RParen) {
             return Ok(out);
         }
-        let matched = c.eat_op(Op::Comma);
         require(
+            c.eat_op(Op::Comma),
             c,
-            matched,
             "a comma or the closing parenthesis of the values",
         )?;
     }
@@ -377,14 +371,11 @@ fn value(c: &mut Cursor<'_>) -> Option<RuleValue> {
 /// Parses ALTER TABLE table RESHARD BY rule.
 fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
     let table = c.eat_all(&["ALTER", "TABLE"]).then(|| c.object_name())??;
-    if !c.eat("RESHARD") {
-        return None;
-    }
+    c.expect_word("RESHARD")?;
     Some((|| {
-        let matched = c.eat("BY");
         require(
+            c.eat("BY"),
             &c,
-            matched,
             "RESHARD must be followed by BY and a sharding rule, as in RESHARD BY HASH (id)",
         )?;
         Ok(RuleStatement::Reshard {
@@ -396,16 +387,14 @@ fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
 
 /// Parses the rest of CREATE or DROP SHARDING RULE FOR DATABASE.
 fn database_rule(mut c: Cursor<'_>, create: bool) -> Result<RuleStatement, ClauseError> {
-    let name = c.name();
-    let database = expect_some(&c, name, "the database")?;
+    let database = expect_some(c.name(), &c, "the database")?;
     if !create {
         return expect_end(c, RuleStatement::DropForDatabase { database });
     }
-    let matched = c.eat_all(&["FOREIGN", "KEYS"]);
-    require(&c, matched, "FOREIGN KEYS")?;
+    require(c.eat_all(&["FOREIGN", "KEYS"]), &c, "FOREIGN KEYS")?;
     let mode = ForeignKeyMode::parse(&mut c, ForeignKeyMode::ColocatedOrNotEnforced);
     let expected = "COLOCATED, NOT ENFORCED, or COLOCATED OR NOT ENFORCED";
-    let mode = expect_some(&c, mode, expected)?;
+    let mode = expect_some(mode, &c, expected)?;
     expect_end(c, RuleStatement::CreateForDatabase { database, mode })
 }
 
@@ -415,7 +404,7 @@ pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement,
     if c.eat_all(&["CANCEL", "DDL", "JOB"]) {
         let token = c.peek().filter(|t| t.kind == TokenKind::Int);
         let id = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
-        let id = expect_some(&c, id, "the id of a DDL job (SHOW DDL JOBS lists them)");
+        let id = expect_some(id, &c, "the id of a DDL job (SHOW DDL JOBS lists them)");
         c.next();
         return Some(id.and_then(|id| expect_end(c, RuleStatement::CancelJob { id })));
     }
@@ -427,15 +416,13 @@ pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement,
         return None;
     }
     Some((|| {
-        let matched = c.eat("FOR");
-        require(&c, matched, "FOR and the table")?;
+        require(c.eat("FOR"), &c, "FOR and the table")?;
         if c.eat("DATABASE") {
             return database_rule(c, create);
         }
-        let table = c.object_name();
-        let table = expect_some(&c, table, "the table")?;
+        let table = expect_some(c.object_name(), &c, "the table")?;
         if !create {
-            require(&c, c.at_end(), "nothing may follow the table")?;
+            require(c.at_end(), &c, "nothing may follow the table")?;
             return Ok(RuleStatement::Drop { table });
         }
         let mut keys = Vec::new();

@@ -138,11 +138,11 @@ fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
         return Some(Ok(Show::ProcessList { full }));
     }
     if c.eat_all(&["GLOBAL", "INDEXES"]) {
-        if c.eat_one(&["FROM", "IN"]).is_none() {
+        if !c.eat_any(&["FROM", "IN"]) {
             return Some(Ok(Show::GlobalIndexes(None)));
         }
         let show = c.name().map(|name| Show::GlobalIndexes(Some(name)));
-        return Some(expect_some(c, show, "a database name"));
+        return Some(expect_some(show, c, "a database name"));
     }
     if c.eat("GRANTS") {
         return Some(grants(c));
@@ -154,14 +154,12 @@ fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
 }
 
 fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
-    if c.eat_one(&["DESC", "DESCRIBE", "EXPLAIN"]).is_some() {
+    if c.eat_any(&["DESC", "DESCRIBE", "EXPLAIN"]) {
         let table = c.object_name()?;
         // DESC table [column]; anything longer is an EXPLAIN of a statement.
         return (c.at_end() || c.rest().len() == 1).then_some(Show::Table { table });
     }
-    if !c.eat("SHOW") {
-        return None;
-    }
+    c.expect_word("SHOW")?;
     if let Some(from_shard) = from_shard(*c) {
         return Some(from_shard);
     }
@@ -174,17 +172,15 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
     c.eat("FULL");
     c.eat_one(&["EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]);
     c.eat("FULL");
-    if c.eat_one(&["COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS"])
-        .is_some()
-    {
+    if c.eat_any(&["COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS"]) {
         c.eat_one(&["FROM", "IN"])?;
         let mut table = c.object_name()?;
-        if c.eat_one(&["FROM", "IN"]).is_some() {
+        if c.eat_any(&["FROM", "IN"]) {
             table.database = Some(c.name()?);
         }
         return Some(Show::Table { table });
     }
-    if c.eat_one(&["DATABASES", "SCHEMAS"]).is_some() {
+    if c.eat_any(&["DATABASES", "SCHEMAS"]) {
         return Some(Show::Databases);
     }
     if c.eat("CREATE") {
@@ -196,7 +192,7 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
         || c.eat("TRIGGERS")
         || c.eat_all(&["OPEN", "TABLES"])
     {
-        let has_database = c.eat_one(&["FROM", "IN"]).is_some();
+        let has_database = c.eat_any(&["FROM", "IN"]);
         return Some(Show::Database(if has_database {
             Some(c.name()?)
         } else {
@@ -280,7 +276,7 @@ fn diagnostics(c: &mut Cursor<'_>) -> Option<Result<Diagnostics, ClauseError>> {
             Some("ERRORS") => Some(Diagnostics::ErrorCount),
             word => word.map(|_| Diagnostics::WarningCount),
         };
-        return Some(expect_some(c, kind, "COUNT(*) WARNINGS or COUNT(*) ERRORS"));
+        return Some(expect_some(kind, c, "COUNT(*) WARNINGS or COUNT(*) ERRORS"));
     }
     let kind = match c.eat_one(&["WARNINGS", "ERRORS"])? {
         "ERRORS" => Diagnostics::Errors,
@@ -294,7 +290,7 @@ fn limit(c: &mut Cursor<'_>) -> Result<(), ClauseError> {
     let integer = |c: &mut Cursor<'_>| {
         let at = *c;
         let is_integer = c.next().is_some_and(|t| t.kind == TokenKind::Int);
-        require(&at, is_integer, "an integer")
+        require(is_integer, &at, "an integer")
     };
     if c.eat("LIMIT") {
         integer(c)?;
@@ -340,7 +336,7 @@ fn grants(c: &mut Cursor<'_>) -> Result<Show, ClauseError> {
         .ok()
         .zip(using.ok())
         .map(|(of, using)| Show::Grants { of, using });
-    expect_some(c, show, "a user name")
+    expect_some(show, c, "a user name")
 }
 
 fn create(c: &mut Cursor<'_>) -> Option<Show> {
@@ -349,11 +345,11 @@ fn create(c: &mut Cursor<'_>) -> Option<Show> {
             table: c.object_name()?,
         });
     }
-    if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
+    if c.eat_any(&["DATABASE", "SCHEMA"]) {
         c.eat_all(&["IF", "NOT", "EXISTS"]);
         return Some(Show::Database(Some(c.name()?)));
     }
-    if c.eat_one(&["PROCEDURE", "FUNCTION", "PACKAGE"]).is_some() {
+    if c.eat_any(&["PROCEDURE", "FUNCTION", "PACKAGE"]) {
         c.eat("BODY");
         return Some(Show::Routine(c.object_name()?.database));
     }
@@ -363,7 +359,7 @@ fn create(c: &mut Cursor<'_>) -> Option<Show> {
             .unwrap_or(Some(NamedUser::default()))
             .map(Show::CreateUser);
     }
-    if c.eat_one(&["TRIGGER", "EVENT", "SEQUENCE"]).is_some() {
+    if c.eat_any(&["TRIGGER", "EVENT", "SEQUENCE"]) {
         return Some(Show::Database(c.object_name()?.database));
     }
     Some(Show::AnyShard)

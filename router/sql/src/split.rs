@@ -49,12 +49,10 @@ fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
     if c.eat_all(&["BEGIN", "NOT", "ATOMIC"]) {
         return true;
     }
-    if c.eat_one(&["IF", "LOOP", "REPEAT", "WHILE", "CASE", "FOR"])
-        .is_some()
-    {
+    if c.eat_any(&["IF", "LOOP", "REPEAT", "WHILE", "CASE", "FOR"]) {
         return true;
     }
-    if c.eat_one(&["CREATE", "ALTER"]).is_none() {
+    if !c.eat_any(&["CREATE", "ALTER"]) {
         return false;
     }
     // CREATE [OR REPLACE] [DEFINER = x@y] [AGGREGATE] PROCEDURE ...
@@ -63,15 +61,13 @@ fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
         .iter()
         .take_while(|t| t.kind != TokenKind::Op(Op::Semicolon));
     for n in 0..words.take(12).count() {
-        if ["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT", "PACKAGE"]
-            .iter()
-            .any(|w| c.is_word_at(n, w))
+        if c.at(c.index + n)
+            .is_any(&["PROCEDURE", "FUNCTION", "TRIGGER", "EVENT", "PACKAGE"])
         {
             return true;
         }
-        if ["TABLE", "VIEW", "INDEX", "DATABASE", "USER", "SELECT"]
-            .iter()
-            .any(|w| c.is_word_at(n, w))
+        if c.at(c.index + n)
+            .is_any(&["TABLE", "VIEW", "INDEX", "DATABASE", "USER", "SELECT"])
         {
             return false;
         }

@@ -2,17 +2,18 @@
 
 use crate::account::AccountStatement;
 use crate::cursor::Cursor;
-use crate::ddl::{Ddl, expect_end, object_list};
+use crate::ddl::{Ddl, expect_end};
 use crate::diagnostics::GetDiagnostics;
 use crate::insert::Insert;
 use crate::kill::KillTarget;
 use crate::load_data::Load;
+use crate::parse::top_level;
 use crate::resolve_transaction::Resolve;
 use crate::set::Set;
 use crate::shard_by::{ClauseError, RuleStatement, require};
 use crate::show::Show;
 use crate::transaction::Transaction;
-use crate::{LexMode, Lexed, Op, Token, TokenKind};
+use crate::{LexMode, Lexed, Op, Token};
 
 /// A statement's kind, with the details that are available without a full parse.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -169,22 +170,8 @@ pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
 
 /// True for an UPDATE or DELETE that affects every row, having no top-level WHERE or LIMIT.
 pub fn has_no_condition(text: &[u8], tokens: &[Token]) -> bool {
-    let (mut depth, mut after_dot) = (0, false);
-    for t in tokens {
-        match t.kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) => depth -= 1,
-            TokenKind::Word if depth == 0 && !after_dot => {
-                let word = &text[t.range()];
-                if word.eq_ignore_ascii_case(b"WHERE") || word.eq_ignore_ascii_case(b"LIMIT") {
-                    return false;
-                }
-            }
-            _ => {}
-        }
-        after_dot = t.kind == TokenKind::Op(Op::Dot);
-    }
-    true
+    let start = Cursor::new(text, tokens, LexMode::default());
+    !top_level(tokens).any(|at| start.at(at).is_any(&["WHERE", "LIMIT"]))
 }
 
 /// True for a FLUSH that takes no locks, and that the cluster can skip.
@@ -193,14 +180,14 @@ fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
         return false;
     }
     c.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
-    if c.eat_one(&["TABLES", "TABLE"]).is_some() {
-        return c.at_end() || object_list(&mut c).is_some() && c.at_end();
+    if c.eat_any(&["TABLES", "TABLE"]) {
+        return c.at_end() || c.list(Cursor::object_name).is_some() && c.at_end();
     }
     if c.eat_all(&["BINARY", "LOGS"]) {
         return c.at_end();
     }
     let kinds = ["PRIVILEGES", "STATUS", "HOSTS", "USER_RESOURCES"];
-    while c.eat_one(&kinds).is_some() || c.eat_all(&["QUERY", "CACHE"]) {
+    while c.eat_any(&kinds) || c.eat_all(&["QUERY", "CACHE"]) {
         if !c.eat_op(Op::Comma) {
             return c.at_end();
         }
@@ -210,25 +197,12 @@ fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
 
 /// Classifies a statement that starts with WITH by the top-level verb after its CTEs.
 fn classify_with(mut c: Cursor<'_>) -> Statement {
-    while let Some(t) = c.peek() {
-        if t.kind == TokenKind::Op(Op::LParen) {
-            if c.skip_group().is_none() {
-                break;
-            }
-            continue;
-        }
-        if c.is_word("UPDATE") {
-            return Statement::Update;
-        }
-        if c.is_word("DELETE") {
-            return Statement::Delete;
-        }
-        if ["SELECT", "VALUES", "TABLE"].iter().any(|w| c.is_word(w)) {
-            break;
-        }
-        c.next();
+    c.skip_until(|c| c.is_any(&["UPDATE", "DELETE", "SELECT", "VALUES", "TABLE"]));
+    match c.eat_one(&["UPDATE", "DELETE"]) {
+        Some("UPDATE") => Statement::Update,
+        Some(_) => Statement::Delete,
+        None => Statement::Query,
     }
-    Statement::Query
 }
 
 fn less_common(c: Cursor<'_>) -> Option<Statement> {
@@ -242,7 +216,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
     if at.eat("KILL") {
         return Some(crate::kill::parse(at));
     }
-    if at.eat_one(&["EXPLAIN", "DESCRIBE", "DESC"]).is_some() {
+    if at.eat_any(&["EXPLAIN", "DESCRIBE", "DESC"]) {
         let mut shard = at;
         shard.eat("ANALYZE");
         if shard.eat("SHARD") {
@@ -273,8 +247,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
     if at.eat_all(&["START", "TRANSACTION"]) {
         // The well-formed ones were recognised earlier.
         let expected = "WITH CONSISTENT SNAPSHOT, READ ONLY or READ WRITE, separated by commas";
-        let at = at.position();
-        return Some(Statement::BadClause(ClauseError { at, expected }));
+        return Some(Statement::BadClause(at.error(expected)));
     }
     if at.is_word("GET") {
         let parsed = crate::diagnostics::parse(at).map(Box::new);
@@ -286,9 +259,9 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
             .map(|_| Statement::LockTables);
     }
     if at.eat("UNLOCK") {
-        let has_tables = at.eat_one(&["TABLES", "TABLE"]).is_some();
+        let has_tables = at.eat_any(&["TABLES", "TABLE"]);
         let unlock =
-            require(&at, has_tables, "TABLES").and(expect_end(at, Statement::UnlockTables));
+            require(has_tables, &at, "TABLES").and(expect_end(at, Statement::UnlockTables));
         return Some(unlock.unwrap_or_else(Statement::BadClause));
     }
     None
@@ -297,8 +270,11 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
 /// Parses PREPARE, EXECUTE and DEALLOCATE PREPARE; `None` for other statements.
 fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
     if c.eat("PREPARE") {
-        let has_head = c.name().is_some() && c.eat("FROM");
-        let head = require(&c, has_head, "PREPARE name FROM text");
+        let head = require(
+            c.name().is_some() && c.eat("FROM"),
+            &c,
+            "PREPARE name FROM text",
+        );
         let text = c.string().filter(|_| c.at_end());
         return Some(head.map(|()| Statement::SqlPrepare(text)));
     }
@@ -307,8 +283,11 @@ fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
         return Some(Ok(Statement::ExecuteImmediate(text)));
     }
     if c.eat("DEALLOCATE") || c.is_word_at(1, "PREPARE") && c.eat("DROP") {
-        let has_name = c.eat("PREPARE") && c.name().is_some();
-        let head = require(&c, has_name, "DEALLOCATE PREPARE name");
+        let head = require(
+            c.eat("PREPARE") && c.name().is_some(),
+            &c,
+            "DEALLOCATE PREPARE name",
+        );
         return Some(head.and(expect_end(c, Statement::SqlExecute)));
     }
     c.is_word("EXECUTE").then_some(Ok(Statement::SqlExecute))
@@ -317,7 +296,7 @@ fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
 /// Returns the token index of the statement after EXPLAIN's options.
 fn explained(mut c: Cursor<'_>) -> usize {
     loop {
-        if c.eat_one(&["EXTENDED", "PARTITIONS", "ANALYZE"]).is_some() {
+        if c.eat_any(&["EXTENDED", "PARTITIONS", "ANALYZE"]) {
             continue;
         }
         if c.eat("FORMAT") {

@@ -2,7 +2,7 @@
 
 use crate::cursor::Cursor;
 use crate::insert::InsertSource;
-use crate::lexer::{Op, TokenKind};
+use crate::lexer::Op;
 use crate::statement::Statement;
 use crate::transaction::Transaction;
 
@@ -128,16 +128,13 @@ fn keyword_counter(mut c: Cursor<'_>) -> Option<String> {
     if c.eat("SHOW") {
         return show_counter(c);
     }
-    if c.eat_one(&["DESCRIBE", "DESC"]).is_some() {
+    if c.eat_any(&["DESCRIBE", "DESC"]) {
         return Some("show_fields".to_string());
     }
-    let verb = ["CREATE", "ALTER", "DROP", "RENAME"];
-    let Some(verb) = verb.into_iter().find(|v| c.is_word(v)) else {
-        return first_match(&KEYWORD_COUNTERS, c);
-    };
-    if let Some(other) = first_match(&KEYWORD_COUNTERS, c) {
-        return Some(other);
+    if let Some(known) = first_match(&KEYWORD_COUNTERS, c) {
+        return Some(known);
     }
+    let verb = c.eat_one(&["CREATE", "ALTER", "DROP", "RENAME"])?;
     // Skip OR REPLACE, TEMPORARY, UNIQUE, DEFINER = ... up to the object keyword.
     let mut temporary = "";
     while !c.at_end() {
@@ -153,16 +150,11 @@ fn keyword_counter(mut c: Cursor<'_>) -> Option<String> {
 }
 
 fn show_counter(mut c: Cursor<'_>) -> Option<String> {
-    while c
-        .eat_one(&["FULL", "EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"])
-        .is_some()
-    {}
+    while c.eat_any(&["FULL", "EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]) {}
     if let Some(known) = first_match(&SHOW_COUNTERS, c) {
         return Some(known);
     }
-    if !c.eat("CREATE") {
-        return None;
-    }
+    c.expect_word("CREATE")?;
     let object = OBJECTS.iter().find(|(word, _)| c.is_word(word));
     object.map(|(_, object)| format!("show_create_{object}"))
 }
@@ -175,24 +167,13 @@ fn first_match(list: &[(&[&str], &str)], c: Cursor<'_>) -> Option<String> {
 
 /// True if more than one table is listed before the keyword `end`.
 fn has_multiple_tables(mut c: Cursor<'_>, end: &str) -> bool {
-    while !c.at_end() && !c.is_word(end) {
-        if c.is_op(Op::Comma) || c.is_word("JOIN") || c.is_word("STRAIGHT_JOIN") {
-            return true;
-        }
-        match c.peek().map(|t| t.kind) {
-            Some(TokenKind::Op(Op::LParen)) if c.skip_group().is_some() => {}
-            _ => drop(c.next()),
-        }
-    }
-    false
+    c.skip_until(|c| c.is_op(Op::Comma) || c.is_any(&["JOIN", "STRAIGHT_JOIN", end]));
+    !c.at_end() && !c.is_word(end)
 }
 
 fn is_multi_table_delete(mut c: Cursor<'_>) -> bool {
     c.next();
-    while c
-        .eat_one(&["LOW_PRIORITY", "QUICK", "IGNORE", "HISTORY"])
-        .is_some()
-    {}
+    while c.eat_any(&["LOW_PRIORITY", "QUICK", "IGNORE", "HISTORY"]) {}
     if !c.eat("FROM") {
         return true;
     }

@@ -102,9 +102,7 @@ fn completion(c: &mut Cursor<'_>) -> Option<Completion> {
     let mut out = Completion::default();
     if c.eat("AND") {
         out.chain = !c.eat("NO");
-        if !c.eat("CHAIN") {
-            return None;
-        }
+        c.expect_word("CHAIN")?;
     }
     if c.eat("RELEASE") {
         out.release = true;

@@ -1,7 +1,8 @@
 //! The inputs to analysis and planning other than the statement.
 
-use catalog::{Catalog, TableName};
+use catalog::{Catalog, Table, TableName};
 use sql::{Flavor, LexMode, ObjectName};
+use std::sync::Arc;
 
 /// The context in which a statement is planned.
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +19,13 @@ pub struct PlanContext<'a> {
     pub flavor: Flavor,
 }
 
-impl PlanContext<'_> {
+impl<'a> PlanContext<'a> {
+    /// The catalog's table that `name` refers to.
+    pub(crate) fn table(&self, name: &ObjectName) -> Option<&'a Arc<Table>> {
+        let database = name.database.as_deref().or(self.database)?;
+        self.catalog.table(database, &name.name)
+    }
+
     /// Completes `name` with the current database; `None` if that is needed and there is none.
     pub(crate) fn full_name(&self, name: &ObjectName) -> Option<TableName> {
         let database = name.database.as_deref().or(self.database)?;

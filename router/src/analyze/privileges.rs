@@ -19,14 +19,14 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::table_references::ReferencedTables;
 use crate::analyze::unknown_call::stored_calls;
 use crate::parse::statement_flags::StatementFlags;
-use crate::parse::tokens::{TablePositions, has_word, is_any_word, is_word};
+use crate::parse::tokens::{TablePositions, has_word, is_any_word, is_any_word_at, is_word};
 use catalog::routine::RoutineKind;
 use catalog::{GrantLevel, Privilege};
 use sql::account::AccountStatement;
-use sql::cursor::Cursor;
+use sql::cursor::{Cursor, is_op_at};
 use sql::ddl::Ddl;
 use sql::ident::name_of;
-use sql::lexer::{Op, Token, TokenKind};
+use sql::lexer::{Op, Token};
 use sql::set::Set;
 use sql::shard_by::RuleStatement;
 use sql::show::Show;
@@ -77,12 +77,8 @@ fn changes_password(statement: &AccountStatement) -> bool {
 
 /// True if the explained statement, which starts at token `at`, is a query.
 fn explains_read(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let mut behind = tokens.iter().skip(at);
-    let first = behind.find(|t| t.kind != TokenKind::Op(Op::LParen));
-    let verb = |w: &&[u8]| first.is_some_and(|t| is_word(text, *t, w));
-    [&b"SELECT"[..], b"WITH", b"TABLE", b"VALUES"]
-        .iter()
-        .any(verb)
+    let verb = (at..tokens.len()).find(|i| !is_op_at(tokens, *i, Op::LParen));
+    verb.is_some_and(|i| is_any_word_at(text, tokens, i, &["SELECT", "WITH", "TABLE", "VALUES"]))
 }
 
 /// True for ANALYZE of a DML statement, which executes it.
@@ -223,9 +219,7 @@ impl<'a> PrivilegeCollector<'a> {
     }
 
     fn is_op(&self, at: usize, op: Op) -> bool {
-        self.tokens
-            .get(at)
-            .is_some_and(|t| t.kind == TokenKind::Op(op))
+        is_op_at(self.tokens, at, op)
     }
 
     fn server(&mut self, what: &'static str) {

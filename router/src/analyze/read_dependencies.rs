@@ -11,9 +11,10 @@ use crate::analyze::table_references::referenced_tables;
 use crate::parse::functions;
 use crate::parse::tokens::{is_any_word, is_word};
 use catalog::Table;
-use sql::Statement;
+use sql::cursor::Cursor;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
+use sql::{LexMode, ObjectName, Statement};
 
 /// The access pattern of a read and the session state that it depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,9 +52,8 @@ impl ReadDependencies {
             ..Self::EVERYTHING
         };
         if let Some(one) = OneTable::of(text, tokens) {
-            out.database = one.database.is_none() || reads_current_database(text, tokens);
-            let database = one.database.as_deref().or(ctx.database);
-            let table = database.and_then(|d| ctx.catalog.table(d, &one.table));
+            out.database = one.table.database.is_none() || reads_current_database(text, tokens);
+            let table = ctx.table(&one.table);
             out.unique = table.is_some_and(|t| point_lookup::finds_one_small_row(t, &one, text));
         }
         out
@@ -102,8 +102,7 @@ fn reads_current_database(text: &[u8], tokens: &[Token]) -> bool {
 
 /// `SELECT ... FROM [database.]table [[AS] alias] [WHERE ...]` without any other table reference.
 struct OneTable<'t> {
-    database: Option<String>,
-    table: String,
+    table: ObjectName,
     /// The tokens between SELECT and FROM.
     list: &'t [Token],
     /// The tokens after WHERE.
@@ -111,15 +110,8 @@ struct OneTable<'t> {
 }
 
 impl<'t> OneTable<'t> {
-    fn of(text: &[u8], tokens: &'t [Token]) -> Option<Self> {
-        let others = [
-            &b"JOIN"[..],
-            b"STRAIGHT_JOIN",
-            b"UNION",
-            b"WITH",
-            b"TABLE",
-            b"INTO",
-        ];
+    fn of(text: &'t [u8], tokens: &'t [Token]) -> Option<Self> {
+        let others = ["JOIN", "STRAIGHT_JOIN", "UNION", "WITH", "TABLE", "INTO"];
         let count = |w: &[u8]| tokens.iter().filter(|t| is_word(text, **t, w)).count();
         if count(b"SELECT") != 1
             || count(b"FROM") != 1
@@ -128,37 +120,18 @@ impl<'t> OneTable<'t> {
             return None;
         }
         let from = tokens.iter().position(|t| is_word(text, *t, b"FROM"))?;
-        let first = name_of(text, *tokens.get(from + 1)?)?;
-        let dot = tokens.get(from + 2).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
-        let (database, table, mut at) = if dot {
-            (
-                Some(first),
-                name_of(text, *tokens.get(from + 3)?)?,
-                from + 4,
-            )
-        } else {
-            (None, first, from + 2)
-        };
-        let clauses = [&b"WHERE"[..], b"ORDER", b"LIMIT", b"GROUP", b"HAVING"];
-        let ends = |at: usize| match tokens.get(at) {
-            None => true,
-            Some(t) => is_any_word(text, *t, &clauses) || t.kind == TokenKind::Op(Op::Semicolon),
-        };
-        if !ends(at) {
-            at += usize::from(is_word(text, tokens[at], b"AS"));
-            name_of(text, *tokens.get(at)?)?;
-            at += 1;
+        let mut c = Cursor::new(text, tokens, LexMode::default()).at(from + 1);
+        let table = c.object_name()?;
+        let clauses = ["WHERE", "ORDER", "LIMIT", "GROUP", "HAVING"];
+        let ends = |c: Cursor<'_>| c.at_end() || c.is_op(Op::Semicolon) || c.is_any(&clauses);
+        if !ends(c) {
+            c.eat("AS");
+            c.name()?;
         }
-        let condition = match tokens.get(at) {
-            _ if !ends(at) => return None,
-            Some(t) if is_word(text, *t, b"WHERE") => &tokens[at + 1..],
-            _ => &[],
-        };
-        Some(Self {
-            database,
+        ends(c).then_some(Self {
             table,
             list: tokens.get(1..from)?,
-            condition,
+            condition: if c.eat("WHERE") { c.rest() } else { &[] },
         })
     }
 }
@@ -171,43 +144,28 @@ pub(crate) fn changes_one_row(table: &Table, text: &[u8], tokens: &[Token]) -> b
 
 /// The columns and value tokens of a condition of the form `column = value AND ...`; empty for any other
 /// form.
-fn equalities(text: &[u8], mut rest: &[Token]) -> Vec<(String, Token)> {
+fn equalities(text: &[u8], condition: &[Token]) -> Vec<(String, Token)> {
+    let mut c = Cursor::new(text, condition, LexMode::default());
     let mut out = Vec::new();
-    loop {
-        let Some((column, value, remaining)) = equality(text, rest) else {
-            return Vec::new();
-        };
-        out.push((column, value));
-        match remaining.split_first() {
-            Some((t, more)) if is_word(text, *t, b"AND") => rest = more,
-            Some((t, _)) if is_any_word(text, *t, &[b"LIMIT", b"ORDER"]) => return out,
-            Some((t, _)) if t.kind == TokenKind::Op(Op::Semicolon) => return out,
-            Some(_) => return Vec::new(),
-            None => return out,
+    while let Some(pair) = equality(&mut c) {
+        out.push(pair);
+        if c.at_end() || c.is_op(Op::Semicolon) || c.is_any(&["LIMIT", "ORDER"]) {
+            return out;
+        }
+        if !c.eat("AND") {
+            break;
         }
     }
-}
 
-/// Parses a leading `[[database.]table.]column = value` into the column, the value and the remaining tokens.
-fn equality<'t>(text: &[u8], mut tokens: &'t [Token]) -> Option<(String, Token, &'t [Token])> {
-    while let [_, dot, ..] = tokens
-        && dot.kind == TokenKind::Op(Op::Dot)
-    {
-        tokens = &tokens[2..];
+    /// Consumes `[[database.]table.]column = value`.
+    fn equality(c: &mut Cursor<'_>) -> Option<(String, Token)> {
+        let column = c.column_name()?;
+        c.expect_op(Op::Eq)?;
+        c.eat_op(Op::Minus);
+        let value = c.next()?;
+        (value.is_literal() || value.kind == TokenKind::Param).then_some((column, value))
     }
-    let [column, equals, rest @ ..] = tokens else {
-        return None;
-    };
-    let column = name_of(text, *column)?;
-    let (value, remaining) = match rest {
-        [minus, value, remaining @ ..] if minus.kind == TokenKind::Op(Op::Minus) => {
-            (value, remaining)
-        }
-        [value, remaining @ ..] => (value, remaining),
-        [] => return None,
-    };
-    let is_value = value.is_literal() || value.kind == TokenKind::Param;
-    (equals.kind == TokenKind::Op(Op::Eq) && is_value).then_some((column, *value, remaining))
+    Vec::new()
 }
 
 #[cfg(test)]

@@ -15,10 +15,10 @@ pub use obstacle::RoutineObstacle;
 pub use proof::{KeyArgument, RoutineKey, RoutineRouting, routing};
 pub use writes::{StoredProgram, StoredWrites};
 
-use crate::parse::tokens::{is_any_word, is_any_word_at, is_word};
+use crate::parse::tokens::{is_any_word, is_any_word_at, is_word, item_starts, outward};
 use catalog::routine::RoutineKind;
 use errors::DdlError;
-use sql::cursor::Cursor;
+use sql::cursor::{Cursor, is_op_at};
 use sql::ident::name_of;
 use sql::splice::Splices;
 use sql::{LexMode, ObjectName, Op, Token, TokenKind};
@@ -30,7 +30,7 @@ const DDL_VERBS: [&[u8]; 5] = [b"CREATE", b"ALTER", b"DROP", b"RENAME", b"TRUNCA
 /// may be the CREATE or ALTER of the routine itself.
 pub fn check(text: &[u8], tokens: &[Token]) -> Result<(), DdlError> {
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
-    let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let op = |i: usize, op| is_op_at(tokens, i, op);
     if !creates_procedure(text, tokens) && has_dynamic_sql(text, tokens) {
         return Err(DdlError::DynamicSqlInRoutine);
     }
@@ -83,7 +83,7 @@ fn temporary_drops(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     let start = Cursor::new(text, tokens, LexMode::default());
     let created = |at: usize| {
         let mut c = start.at(at);
-        c.eat("CREATE").then_some(())?;
+        c.expect_word("CREATE")?;
         c.eat_all(&["OR", "REPLACE"]);
         c.eat_all(&["TEMPORARY", "TABLE"]).then_some(())?;
         c.eat_all(&["IF", "NOT", "EXISTS"]);
@@ -96,12 +96,8 @@ fn temporary_drops(text: &[u8], tokens: &[Token]) -> Vec<usize> {
             return false;
         }
         c.eat_all(&["IF", "EXISTS"]);
-        while c.object_name().is_some_and(|name| own.contains(&name)) {
-            if !c.eat_op(Op::Comma) {
-                return c.is_op(Op::Semicolon);
-            }
-        }
-        false
+        let tables = c.list(|c| c.object_name().filter(|name| own.contains(name)));
+        tables.is_some() && c.is_op(Op::Semicolon)
     };
     (0..tokens.len()).filter(drops_own).collect()
 }
@@ -120,15 +116,12 @@ pub fn with_temporary_drops(text: &[u8], tokens: &[Token]) -> Option<Vec<u8>> {
 /// Names the statement at `at` if it would affect the proxy's connections or accounts, or expose other
 /// sessions that share them. The keywords are reserved, except XA and LASTVAL.
 fn connection_statement(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static str> {
-    let is = |i: usize, w: &str| {
-        let t = tokens.get(i);
-        t.is_some_and(|t| is_word(text, *t, w.as_bytes()))
-    };
-    let any = |i: usize, words: &[&str]| words.iter().any(|w| is(i, w));
+    let any = |i: usize, words: &[&str]| is_any_word_at(text, tokens, i, words);
+    let is = |i: usize, word: &str| any(i, &[word]);
     if at > 0 && tokens[at - 1].kind == TokenKind::Op(Op::Dot) {
         return None;
     }
-    let opens = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
+    let opens = |i: usize| is_op_at(tokens, i, Op::LParen);
     // VARCHAR(9) CHARACTER SET latin1.
     let of_charset = at > 0 && any(at - 1, &["CHARACTER", "CHAR"]);
     let verbs = [
@@ -181,67 +174,30 @@ fn sets_columns(text: &[u8], tokens: &[Token], at: usize) -> bool {
 
 /// Names the SET statement at `at` if it changes the password or role of the executing account.
 fn sets_account(text: &[u8], tokens: &[Token], at: usize) -> Option<&'static str> {
-    let mut depth = 0usize;
-    for i in at + 1..tokens.len() {
-        match tokens[i].kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
-            TokenKind::Op(Op::Semicolon) => return None,
-            _ => {}
+    item_starts(text, tokens, at + 1).into_iter().find_map(|i| {
+        let is = |word: &str| is_any_word_at(text, tokens, i, &[word]);
+        if is("PASSWORD") {
+            return Some("SET PASSWORD");
         }
-        let is_first = i == at + 1 || tokens[i - 1].kind == TokenKind::Op(Op::Comma);
-        let is = |w: &str| is_word(text, tokens[i], w.as_bytes());
-        if depth == 0 && is_first {
-            if is("PASSWORD") {
-                return Some("SET PASSWORD");
-            }
-            let assigns = [Op::Eq, Op::Assign].map(TokenKind::Op);
-            let next = tokens.get(i + 1).map(|t| t.kind);
-            if is("ROLE") && !next.is_some_and(|n| assigns.contains(&n)) || is("DEFAULT") {
-                return Some("SET ROLE");
-            }
-        }
-    }
-    None
+        let assigns = is_op_at(tokens, i + 1, Op::Eq) || is_op_at(tokens, i + 1, Op::Assign);
+        (is("ROLE") && !assigns || is("DEFAULT")).then_some("SET ROLE")
+    })
 }
 
 /// True if a statement in the text may modify `table`: the name follows a DML verb and is not in a query.
 pub fn changes(text: &[u8], tokens: &[Token], table: &str) -> bool {
-    let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(text, *t, w));
-    let any = |i: usize, words: &[&[u8]]| words.iter().any(|w| is(i, w));
-    let is_it = |i: &usize| {
-        let name = tokens.get(*i).and_then(|t| name_of(text, *t));
-        name.is_some_and(|n| n.eq_ignore_ascii_case(table))
+    let start = Cursor::new(text, tokens, LexMode::default());
+    let verbs = ["INSERT", "REPLACE", "UPDATE", "DELETE", "LOAD", "TRUNCATE"];
+    let is_table = |name: String| name.eq_ignore_ascii_case(table);
+    let begins = |c: &Cursor<'_>| c.is_op(Op::Semicolon) || c.is_word("SELECT") || c.is_any(&verbs);
+    // `AFTER INSERT ON t`: the event on the trigger's own table.
+    let is_event = |c: Cursor<'_>| {
+        c.is_word_at(1, "ON") && c.at(c.index.saturating_sub(1)).is_any(&["BEFORE", "AFTER"])
     };
-    (0..tokens.len()).filter(is_it).any(|at| {
-        let verbs: [&[u8]; 7] = [
-            b"SELECT",
-            b"INSERT",
-            b"REPLACE",
-            b"UPDATE",
-            b"DELETE",
-            b"LOAD",
-            b"TRUNCATE",
-        ];
-        // Parentheses that close before the name belong to another query.
-        let mut closed = 0usize;
-        let verb = (0..at).rev().find(|i| {
-            match tokens[*i].kind {
-                TokenKind::Op(Op::Semicolon) => return true,
-                TokenKind::Op(Op::RParen) => closed += 1,
-                TokenKind::Op(Op::LParen) => closed = closed.saturating_sub(1),
-                _ => {}
-            }
-            let is_name = *i > 0 && tokens[i - 1].kind == TokenKind::Op(Op::Dot);
-            closed == 0 && !is_name && any(*i, &verbs)
-        });
-        // `AFTER INSERT ON t`: the event on the trigger's own table.
-        let of_trigger =
-            |i: usize| any(i + 1, &[b"ON"]) && any(i.wrapping_sub(1), &[b"BEFORE", b"AFTER"]);
-        verb.is_some_and(|i| {
-            tokens[i].kind != TokenKind::Op(Op::Semicolon) && !is(i, b"SELECT") && !of_trigger(i)
-        })
-    })
+    (0..tokens.len())
+        .filter(|at| start.at(*at).name().is_some_and(is_table))
+        .filter_map(|at| outward(tokens, at).map(|i| start.at(i)).find(begins))
+        .any(|verb| verb.is_any(&verbs) && !is_event(verb))
 }
 
 /// True if the text may commit or roll back the transaction that it runs in.
@@ -264,7 +220,7 @@ pub fn may_end_transaction(text: &[u8], tokens: &[Token]) -> bool {
 /// The procedures that the text calls, as (database if given, name).
 pub fn called(text: &[u8], tokens: &[Token]) -> Vec<(Option<String>, String)> {
     let name = |i: usize| tokens.get(i).and_then(|t| name_of(text, *t));
-    let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
+    let is_dot = |i: usize| is_op_at(tokens, i, Op::Dot);
     let calls = (0..tokens.len()).filter(|i| is_word(text, tokens[*i], b"CALL"));
     let calls = calls.filter_map(|i| {
         if is_dot(i + 2) {

@@ -2,15 +2,16 @@
 
 use crate::analyze::system_tables::virtual_tables::is_own;
 use catalog::Catalog;
-use sql::ident::name_of;
+use sql::ident::{is_one_of, name_of};
 use sql::lexer::{Op, Token, TokenKind};
 use sqlparser::ast::{Ident, ObjectName, ObjectNamePart};
 
 /// True for the system schemas that every server has.
 pub fn is_system_schema(name: &str) -> bool {
-    ["information_schema", "mysql", "performance_schema", "sys"]
-        .iter()
-        .any(|s| name.eq_ignore_ascii_case(s))
+    is_one_of(
+        &name,
+        &["information_schema", "mysql", "performance_schema", "sys"],
+    )
 }
 
 /// The proxy's internal databases on each shard, which are hidden from clients.

@@ -9,6 +9,7 @@ use crate::analyze::unknown_call::{stored_call, unknown_call};
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
 use crate::parse::tokens::{has_column_list, has_word, is_any_word, is_word};
 use catalog::TableId;
+use sql::cursor::is_op_at;
 use sql::ddl::{CreateTable, Ddl};
 use sql::ident::name_of;
 use sql::{LexMode, Lexed, Op, Statement, Token, TokenKind};
@@ -98,22 +99,13 @@ pub(crate) fn may_run(
 /// that MariaDB allows outside routines.
 pub(crate) fn is_compound(text: &[u8], tokens: &[Token]) -> bool {
     let words = [
-        &b"BEGIN"[..],
-        b"IF",
-        b"CASE",
-        b"LOOP",
-        b"WHILE",
-        b"REPEAT",
-        b"FOR",
-        b"DECLARE",
+        "BEGIN", "IF", "CASE", "LOOP", "WHILE", "REPEAT", "FOR", "DECLARE",
     ];
     // Labels are written `<<name>>` under sql_mode ORACLE.
     if tokens.first().is_some_and(|t| &text[t.range()] == b"<<") {
         return true;
     }
-    let has_label = tokens
-        .get(1)
-        .is_some_and(|t| t.kind == TokenKind::Op(Op::Colon));
+    let has_label = is_op_at(tokens, 1, Op::Colon);
     let first = tokens.get(if has_label { 2 } else { 0 });
     first.is_some_and(|t| is_any_word(text, *t, &words))
 }
@@ -128,9 +120,7 @@ pub(crate) fn has_from(text: &[u8], tokens: &[Token]) -> bool {
 /// True if the statement reads or modifies a table.
 pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
     let changes = |t: &Token| is_any_word(text, *t, &["INSERT", "REPLACE", "UPDATE"]);
-    let is_call = tokens
-        .get(1)
-        .is_some_and(|t| t.kind == sql::TokenKind::Op(sql::Op::LParen));
+    let is_call = is_op_at(tokens, 1, sql::Op::LParen);
     tokens.first().is_some_and(changes) && !is_call || has_from(text, tokens)
 }
 

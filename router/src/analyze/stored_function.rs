@@ -7,8 +7,9 @@ use crate::analyze::routine;
 use crate::analyze::unknown_call::stored_calls;
 use crate::parse::functions;
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
-use crate::parse::tokens::{is_any_word_at, is_word};
+use crate::parse::tokens::{is_any_word_at, is_word, item_starts};
 use catalog::{SameName, TableName};
+use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
 
@@ -132,7 +133,7 @@ impl Words<'_> {
     }
 
     fn is_op(self, at: usize, op: Op) -> bool {
-        self.tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op))
+        is_op_at(self.tokens, at, op)
     }
 
     fn name(self, at: usize) -> Option<String> {
@@ -178,26 +179,10 @@ impl Words<'_> {
         })
     }
 
-    /// The first token of each item in the list that starts at `from` and ends with its statement or
-    /// parenthesis.
-    fn items(self, from: usize) -> Vec<usize> {
-        let (mut out, mut depth) = (vec![from], 0usize);
-        for at in from..self.tokens.len() {
-            match self.tokens[at].kind {
-                TokenKind::Op(Op::Semicolon | Op::RParen) if depth == 0 => break,
-                TokenKind::Op(Op::Comma) if depth == 0 => out.push(at + 1),
-                TokenKind::Op(Op::LParen) => depth += 1,
-                TokenKind::Op(Op::RParen) => depth -= 1,
-                _ => {}
-            }
-        }
-        out
-    }
-
     /// The parameters, and the variables of the outermost block. Other variables are not in scope in the
     /// whole body, and elsewhere their names would refer to system variables.
     fn declared(self) -> Vec<String> {
-        let parameters = self.items(1).into_iter();
+        let parameters = item_starts(self.text, self.tokens, 1).into_iter();
         let mut places: Vec<usize> = parameters
             .map(|at| at + usize::from(self.is(at, &["IN", "OUT", "INOUT"])))
             .collect();
@@ -231,7 +216,7 @@ impl Words<'_> {
             |at: usize| self.is_op(at, Op::LParen) || self.is(at - 2, &["CHARACTER", "CHAR"]);
         let mut assigned = after("SET")
             .filter(|at| !is_type(*at))
-            .flat_map(|at| self.items(at));
+            .flat_map(|at| item_starts(self.text, self.tokens, at));
         assigned.all(|at| {
             let is_own = self
                 .name(at)

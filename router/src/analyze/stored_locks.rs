@@ -6,6 +6,7 @@ use crate::analyze::views::reads_reference_table;
 use crate::parse::tokens::{TablePositions, is_any_word_at, is_word};
 use catalog::Catalog;
 use errors::{DdlError, ReadError};
+use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
@@ -65,7 +66,7 @@ fn locked_reference(
 fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
     let positions = TablePositions::new(text, tokens);
     let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
-    let is_op = |at: usize, op| tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let is_op = |at: usize, op| is_op_at(tokens, at, op);
     let (mut names, mut is_in_from, mut around) = (Vec::new(), false, Vec::new());
     for at in 1..tokens.len() {
         let before = at - 1;
@@ -115,8 +116,7 @@ fn locked_part(text: &[u8], tokens: &[Token]) -> Vec<Token> {
             _ if open.is_empty() && is(at, &["SELECT"]) => {
                 is_union |= is(before, &["UNION", "EXCEPT", "INTERSECT", "ALL", "DISTINCT"]);
                 // A SELECT after a parenthesis may read CTEs.
-                let has_with =
-                    tokens.get(before).map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
+                let has_with = is_op_at(tokens, before, Op::RParen);
                 if !is_union && !has_with {
                     break;
                 }

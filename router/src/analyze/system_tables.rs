@@ -6,7 +6,8 @@ pub mod table_sizes;
 pub mod undo_trigger_filter;
 pub mod virtual_tables;
 
-use crate::parse::tokens::{TablePositions, is_any_word, is_word};
+use crate::parse::tokens::{TablePositions, is_any_word, may_define_cte};
+use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
@@ -59,20 +60,14 @@ pub(crate) fn find_names<T: Copy>(
     which: impl Fn(&str) -> Option<T>,
 ) -> Vec<(Range<usize>, T, NameRole)> {
     let is_here = database.is_some_and(|d| d.eq_ignore_ascii_case(schema));
-    let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
+    let is_dot = |i: usize| is_op_at(tokens, i, Op::Dot);
     let table = |i: usize| which(&name_of(text, *tokens.get(i)?)?);
     let positions = TablePositions::new(text, tokens);
     // A CTE of the same name shadows the table, at least in some scopes.
     let is_cte = |i: usize| {
         let name = name_of(text, tokens[i]);
-        let opens = |t: Option<&Token>| t.map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
-        let mut all = tokens.iter().enumerate();
-        all.any(|(at, t)| {
-            let next = tokens.get(at + 1);
-            let is_as = next.is_some_and(|n| is_word(text, *n, b"AS"));
-            let defines = opens(next) || is_as && opens(tokens.get(at + 2));
-            defines && name_of(text, *t) == name
-        })
+        let is_named = |at: usize| name_of(text, tokens[at]) == name;
+        (0..tokens.len()).any(|at| may_define_cte(text, tokens, at) && is_named(at))
     };
     let mut out = Vec::new();
     for (i, t) in tokens.iter().enumerate() {

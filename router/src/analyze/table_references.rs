@@ -11,6 +11,7 @@ use crate::parse::tokens::{TablePositions, may_be_table};
 use catalog::{Catalog, Job, Placement, ShardId, Table, TableName};
 use smallvec::SmallVec;
 use sql::Statement;
+use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::sync::Arc;
@@ -64,9 +65,7 @@ pub fn referenced_tables(
             continue;
         };
         out.information_schema |= is_information_schema(&name);
-        let dot = tokens
-            .get(i)
-            .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
+        let dot = is_op_at(tokens, i, Op::Dot);
         let second = if dot { tokens.get(i + 1) } else { None };
         if let Some(second) = second.and_then(|t| name_of(text, *t)) {
             if catalog.databases.contains_key(&name) {

@@ -3,9 +3,10 @@
 
 use crate::parse::functions;
 use crate::parse::tokens::{has_column_list, is_any_word, is_word};
-use sql::ident::name_of;
+use sql::cursor::{Cursor, is_op_at};
+use sql::ident::{is_one_of, name_of};
 use sql::outline::SELECT_MODIFIERS;
-use sql::{Flavor, Op, Token, TokenKind, budget};
+use sql::{Flavor, LexMode, Op, Token, TokenKind, budget};
 
 /// Keywords that can precede a parenthesis without being a function call.
 const NON_CALL_KEYWORDS: [&str; 82] = [
@@ -150,8 +151,7 @@ const WITHOUT_SPACE: [&str; 47] = [
 
 /// True for a built-in function whose name refers to a stored function when a space follows it.
 pub(super) fn needs_no_space(name: &str) -> bool {
-    let mut names = WITHOUT_SPACE.iter();
-    names.any(|w| name.eq_ignore_ascii_case(w))
+    is_one_of(name, &WITHOUT_SPACE)
 }
 
 /// Functions that are built in only with arguments; without any, servers look for a stored function.
@@ -194,20 +194,10 @@ fn is_grammar(text: &[u8], tokens: &[Token], at: usize, name: &str) -> bool {
 /// True for `(..., 'path' COLUMNS (`, which no argument list contains. A preceding FROM is not enough,
 /// because a call can follow FROM too.
 fn has_path_and_columns(text: &[u8], group: &[Token]) -> bool {
-    let mut depth = 0usize;
-    for three in group.windows(3) {
-        budget::spend(1);
-        match three[0].kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) if depth <= 1 => return false,
-            TokenKind::Op(Op::RParen) => depth -= 1,
-            TokenKind::Str if depth == 1 && is_word(text, three[1], b"COLUMNS") => {
-                return three[2].kind == TokenKind::Op(Op::LParen);
-            }
-            _ => {}
-        }
-    }
-    false
+    let mut c = Cursor::new(text, group, LexMode::default()).at(1);
+    let is_path = |c: &Cursor<'_>| c.peek().is_some_and(|t| t.kind == TokenKind::Str);
+    c.skip_until(|c| c.is_op(Op::RParen) || is_path(c) && c.is_word_at(1, "COLUMNS"));
+    is_path(&c) && c.is_op_at(2, Op::LParen)
 }
 
 /// False for a modifier such as SQL_CACHE that does not follow SELECT: it may be a function name.
@@ -255,7 +245,7 @@ fn find(
     flavor: Flavor,
     also: &'static [&'static str],
 ) -> impl Iterator<Item = usize> {
-    let is = move |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let is = move |i: usize, op| is_op_at(tokens, i, op);
     (0..tokens.len()).filter(move |i| {
         let (i, t) = (*i, &tokens[*i]);
         if !is(i + 1, Op::LParen) {
@@ -273,14 +263,11 @@ fn find(
         let keyword = keyword && !is_dropped && is_modifier_in_place(text, tokens, i, &name);
         let is_stored_form = needs_no_space(&name) && tokens[i + 1].start != t.end;
         let empty = is(i + 2, Op::RParen);
-        let is_stored_form =
-            is_stored_form || empty && WITH_ARGUMENTS.iter().any(|w| name.eq_ignore_ascii_case(w));
+        let is_stored_form = is_stored_form || empty && is_one_of(&name, &WITH_ARGUMENTS);
         let known =
             !qualified && !is_stored_form && functions::find(&name, quoted, flavor).is_some();
         // Some of these keywords need features that temporary tables lack.
-        let base_table_keywords = ["AGAINST", "OF"]
-            .iter()
-            .any(|w| name.eq_ignore_ascii_case(w));
+        let base_table_keywords = is_one_of(&name, &["AGAINST", "OF"]);
         let may_be_grammar = !quoted && !qualified && (!base_table_keywords || !also.is_empty());
         let is_member_of =
             !quoted && name.eq_ignore_ascii_case("OF") && follows_member(text, tokens, i);
@@ -317,16 +304,6 @@ fn is_alias(text: &[u8], tokens: &[Token], at: usize) -> bool {
 
 /// True for `q (a, b) AS (` in a WITH clause.
 fn is_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let op = |t: &Token, op| t.kind == TokenKind::Op(op);
-    let mut rest = tokens.iter().skip(at + 2);
-    for t in rest.by_ref() {
-        if op(t, Op::RParen) {
-            break;
-        }
-        if !op(t, Op::Comma) && name_of(text, *t).is_none() {
-            return false;
-        }
-    }
-    let is_as = rest.next().is_some_and(|t| is_word(text, *t, b"AS"));
-    is_as && rest.next().is_some_and(|t| op(t, Op::LParen))
+    let mut c = Cursor::new(text, tokens, LexMode::default()).at(at + 1);
+    c.name_list().is_some() && c.eat("AS") && c.is_op(Op::LParen)
 }

@@ -309,10 +309,7 @@ impl Args<'_> {
             ValueSource::Database => "DATABASE()".to_string(),
             ValueSource::Clock(_) => "the current time".to_string(),
             ValueSource::Decoded(site) => match self.decoded(site) {
-                Ok(bytes) => {
-                    let digits = bytes.iter().take(32).map(|b| format!("{b:02x}"));
-                    format!("x'{}'", digits.collect::<String>())
-                }
+                Ok(bytes) => format!("x'{}'", sql::literal::hex(&bytes[..bytes.len().min(32)])),
                 Err(_) => "the result of the function".to_string(),
             },
             ValueSource::Param(n) => match self.params.get(usize::from(n)) {

@@ -4,6 +4,7 @@ use crate::analyze::semi_join::JoinKeyType;
 use crate::bind::filter::{FilterText, is_datetime};
 use catalog::{KeyType, KeyUsage, KeyValue, SameName, ShardId, Sharding};
 use sql::ident::quote_name;
+use sql::literal::hex;
 use std::collections::BTreeSet;
 
 /// The maximum number of values in one IN list. MariaDB converts a longer list to a subquery
@@ -71,8 +72,6 @@ impl KeySet {
 
     /// Strings are written in hexadecimal, which means the same under every `sql_mode`.
     fn literal(&self, value: &[u8]) -> String {
-        let nibbles = value.iter().flat_map(|b| [b >> 4, b & 15]);
-        let hex = nibbles.filter_map(|n| char::from_digit(n.into(), 16));
         match self.kind {
             JoinKeyType::Integer | JoinKeyType::Decimal => {
                 String::from_utf8_lossy(value).into_owned()
@@ -81,9 +80,9 @@ impl KeySet {
                 format!("'{}'", String::from_utf8_lossy(value))
             }
             JoinKeyType::Text | JoinKeyType::Ascii => {
-                format!("_utf8mb4 x'{}'", hex.collect::<String>())
+                format!("_utf8mb4 x'{}'", hex(value))
             }
-            JoinKeyType::Bytes => format!("x'{}'", hex.collect::<String>()),
+            JoinKeyType::Bytes => format!("x'{}'", hex(value)),
         }
     }
 

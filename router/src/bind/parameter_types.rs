@@ -3,8 +3,9 @@
 //! A value is therefore inlined only where both have the same meaning
 //! (docs/decisions/protocol-and-parsing.md).
 
-use crate::parse::tokens::{has_word, is_word};
+use crate::parse::tokens::{enclosing, has_word, is_word};
 use crate::plan::{Local, Plan};
+use sql::cursor::is_op_at;
 use sql::ddl::Ddl;
 use sql::parameters::ParameterValue;
 use sql::splice::without_version_delimiters;
@@ -101,17 +102,12 @@ pub fn fit(
 
 /// True if the token at index `at` starts an item of an IN list that has several items.
 fn is_in_list((text, tokens): (&[u8], &[Token]), at: usize) -> bool {
-    let is = |n: usize, op| tokens.get(n).is_some_and(|t| t.kind == TokenKind::Op(op));
+    let is = |n: usize, op| is_op_at(tokens, n, op);
     let before = at.saturating_sub(1);
     if !(is(before, Op::Comma) || is(before, Op::LParen) && is(at + 1, Op::Comma)) {
         return false;
     }
-    let mut depth = 0;
-    let open = (1..at).rev().find(|n| {
-        depth += i32::from(is(*n, Op::RParen)) - i32::from(is(*n, Op::LParen));
-        depth < 0
-    });
-    open.is_some_and(|n| is_word(text, tokens[n - 1], b"IN"))
+    enclosing(tokens, at).is_some_and(|n| n > 0 && is_word(text, tokens[n - 1], b"IN"))
 }
 
 /// A DATE, TIME or TIMESTAMP sent by a driver is already typed.

@@ -2,6 +2,7 @@
 
 use crate::parse::functions;
 use crate::parse::tokens::{has_column_list, is_word};
+use sql::cursor::is_op_at;
 use sql::hint::set_vars;
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
@@ -130,7 +131,7 @@ const CLOCKS: [&[u8]; 8] = [
 /// True for a name before a parenthesis that is not a built-in function: a table with its column list, or a
 /// qualified stored function.
 fn is_other_name(text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let is = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let is = |i: usize, op| is_op_at(tokens, i, op);
     let qualified = at > 0 && is(at - 1, Op::Dot);
     is(at + 1, Op::LParen) && (qualified || has_column_list(text, tokens, at))
 }
@@ -290,7 +291,7 @@ pub(crate) fn sequence_uses(text: &[u8], tokens: &[Token]) -> impl Iterator<Item
         name.is_some_and(|n| words.iter().any(|w| n.eq_ignore_ascii_case(w)))
     };
     let called = move |i: usize| {
-        let call = tokens.get(i + 1).map(|t| t.kind) == Some(TokenKind::Op(Op::LParen));
+        let call = is_op_at(tokens, i + 1, Op::LParen);
         call && (is(i, ["NEXTVAL", "LASTVAL"]) || is(i, ["SETVAL", "SETVAL"]))
     };
     let value_for =

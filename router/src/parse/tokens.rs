@@ -1,43 +1,53 @@
 //! Predicates on tokens: keywords, parentheses, and the positions where a table name may stand.
 
-use sql::budget;
+use crate::parse::tokens::is_any_word_at;
+use sql::cursor::{Cursor, is_op_at};
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use sql::parse::is_modifier;
+use sql::{LexMode, budget};
 use std::cell::OnceCell;
+
+pub(crate) use sql::cursor::is_any_word_at;
 
 /// Keywords that start a table list; `OTHER_LISTS` start any other list. ON belongs here: a join condition
 /// has no top-level comma, so the table list continues after it.
-const LISTS_OF_TABLES: [&[u8]; 10] = [
-    b"FROM",
-    b"JOIN",
-    b"STRAIGHT_JOIN",
-    b"ON",
-    b"USING",
-    b"UPDATE",
-    b"TABLE",
-    b"TABLES",
-    b"DELETE",
-    b"VIEW",
+const LISTS_OF_TABLES: [&str; 10] = [
+    "FROM",
+    "JOIN",
+    "STRAIGHT_JOIN",
+    "ON",
+    "USING",
+    "UPDATE",
+    "TABLE",
+    "TABLES",
+    "DELETE",
+    "VIEW",
 ];
-const OTHER_LISTS: [&[u8]; 16] = [
-    b"SELECT",
-    b"BY",
-    b"SET",
-    b"VALUES",
-    b"VALUE",
-    b"WHERE",
-    b"HAVING",
-    b"RETURNING",
-    b"INTO",
-    b"LIMIT",
-    b"WINDOW",
-    b"CALL",
-    b"DO",
-    b"WITH",
-    b"IN",
-    b"OVER",
+const OTHER_LISTS: [&str; 16] = [
+    "SELECT",
+    "BY",
+    "SET",
+    "VALUES",
+    "VALUE",
+    "WHERE",
+    "HAVING",
+    "RETURNING",
+    "INTO",
+    "LIMIT",
+    "WINDOW",
+    "CALL",
+    "DO",
+    "WITH",
+    "IN",
+    "OVER",
 ];
+
+/// Keywords before a table that may have a column list.
+const BEFORE_COLUMN_LIST: [&str; 3] = ["INTO", "TABLE", "REFERENCES"];
+/// Keywords between INSERT and INTO.
+pub(crate) const INSERT_MODIFIERS: [&str; 4] =
+    ["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE"];
 
 /// True if the token is the keyword `upper`, ignoring case.
 pub fn is_word(text: &[u8], t: Token, upper: &[u8]) -> bool {
@@ -50,11 +60,6 @@ pub(crate) fn is_any_word(text: &[u8], token: Token, words: &[impl AsRef<[u8]>])
     words.iter().any(|w| is_word(text, token, w.as_ref()))
 }
 
-/// True if there is a token at `at`, and it is one of the upper-case `words`.
-pub(crate) fn is_any_word_at(text: &[u8], tokens: &[Token], at: usize, words: &[&str]) -> bool {
-    tokens.get(at).is_some_and(|t| is_any_word(text, *t, words))
-}
-
 /// True if any token is the word `upper`.
 pub(crate) fn has_word(text: &[u8], tokens: &[Token], upper: &[u8]) -> bool {
     tokens.iter().any(|t| is_word(text, *t, upper))
@@ -64,25 +69,23 @@ pub(crate) fn has_word(text: &[u8], tokens: &[Token], upper: &[u8]) -> bool {
 pub(crate) fn may_be_table(positions: &TablePositions<'_>, at: usize) -> bool {
     let TablePositions { text, tokens, .. } = *positions;
     let is_dot = |i: usize| tokens[i].kind == TokenKind::Op(Op::Dot);
-    let is = |i: usize, words: &[&[u8]]| is_any_word(text, tokens[i], words);
+    let is = |i: usize, words: &[&str]| is_any_word(text, tokens[i], words);
     if at > 1 && is_dot(at - 1) && name_of(text, tokens[at - 2]).is_some() {
         // `FROM .t` is a table reference.
         return positions.contains(at - 1);
     }
-    let (mut depth, mut is_inside) = (0usize, false);
-    for i in (0..at).rev() {
+    let mut is_inside = false;
+    for i in outward(tokens, at) {
         match tokens[i].kind {
-            TokenKind::Op(Op::RParen) => depth += 1,
-            TokenKind::Op(Op::LParen) if depth == 0 => is_inside = true,
-            TokenKind::Op(Op::LParen) => depth -= 1,
+            TokenKind::Op(Op::LParen) => is_inside = true,
             // ON DUPLICATE KEY UPDATE and USE INDEX FOR ORDER BY do not start a new clause.
-            _ if depth > 0 || i > 0 && (is_dot(i - 1) || is(i - 1, &[b"KEY", b"FOR"])) => {}
-            _ if is(i, &[b"FROM", b"UPDATE", b"TABLE", b"TABLES", b"DELETE"]) => return true,
-            _ if is(i, &[b"INSERT", b"REPLACE", b"INTO"]) => return !is_inside,
+            _ if i > 0 && (is_dot(i - 1) || is(i - 1, &["KEY", "FOR"])) => {}
+            _ if is(i, &["FROM", "UPDATE", "TABLE", "TABLES", "DELETE"]) => return true,
+            _ if is(i, &["INSERT", "REPLACE", "INTO"]) => return !is_inside,
             _ if is(
                 i,
                 &[
-                    b"SELECT", b"WHERE", b"SET", b"VALUES", b"HAVING", b"GROUP", b"ORDER",
+                    "SELECT", "WHERE", "SET", "VALUES", "HAVING", "GROUP", "ORDER",
                 ],
             ) =>
             {
@@ -144,26 +147,26 @@ pub fn has_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let Some(mut before) = at.checked_sub(1) else {
         return false;
     };
-    if is(before, &["INTO", "TABLE", "REFERENCES"]) {
+    if is(before, &BEFORE_COLUMN_LIST) {
         return true;
     }
     // INSERT IGNORE t (a).
-    let modifiers = ["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE"];
-    while before > 0 && is(before, &modifiers) {
+    while before > 0 && is(before, &INSERT_MODIFIERS) {
         before -= 1;
     }
     is(before, &["INSERT", "REPLACE"])
 }
 
+/// True if the name at `at` precedes `(` or `AS (`.
+pub(crate) fn may_define_cte(text: &[u8], tokens: &[Token], at: usize) -> bool {
+    is_op_at(tokens, at + 1, Op::LParen)
+        || is_op_at(tokens, at + 2, Op::LParen) && is_word(text, tokens[at + 1], b"AS")
+}
+
 /// Returns the context after each token.
 fn list_contexts(text: &[u8], tokens: &[Token]) -> Vec<ListContext> {
-    let is = |at: usize, words: &[&[u8]]| {
-        let word = tokens.get(at).filter(|t| t.kind == TokenKind::Word);
-        let word = word.map(|t| &text[t.range()]);
-        word.is_some_and(|word| words.iter().any(|w| word.eq_ignore_ascii_case(w)))
-    };
-    let is_op = |at: usize, op| tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op));
-    budget::spend(4 * tokens.len());
+    let is = |at: usize, words: &[&str]| is_any_word_at(text, tokens, at, words);
+    let is_op = |at: usize, op| is_op_at(tokens, at, op);
     let mut contexts = Vec::with_capacity(tokens.len());
     let mut context = ListContext::default();
     let mut outer = Vec::new();
@@ -174,18 +177,16 @@ fn list_contexts(text: &[u8], tokens: &[Token]) -> Vec<ListContext> {
                 outer.push(context);
                 // Parentheses can group tables: `FROM (a, b)`, `JOIN ((a JOIN b) ...`.
                 if !is_op(before, Op::Comma) && !is_op(before, Op::LParen) {
-                    context.is_table_list = is(before, &[b"FROM", b"JOIN", b"STRAIGHT_JOIN"])
+                    context.is_table_list = is(before, &["FROM", "JOIN", "STRAIGHT_JOIN"])
                         && !context.is_argument
                         && !is_modifier(text, tokens, before);
                 }
-                context.is_argument = is(
-                    before,
-                    &[b"EXTRACT", b"TRIM", b"SUBSTRING", b"SUBSTR", b"MID"],
-                );
+                context.is_argument =
+                    is(before, &["EXTRACT", "TRIM", "SUBSTRING", "SUBSTR", "MID"]);
             }
             TokenKind::Op(Op::RParen) => context = outer.pop().unwrap_or_default(),
             // ON DUPLICATE KEY UPDATE starts assignments; a name after a dot is not a keyword.
-            TokenKind::Word if is_op(before, Op::Dot) || is(before, &[b"KEY", b"FOR"]) => {}
+            TokenKind::Word if is_op(before, Op::Dot) || is(before, &["KEY", "FOR"]) => {}
             TokenKind::Word if is(at, &LISTS_OF_TABLES) => {
                 context.is_table_list |= !is_modifier(text, tokens, at)
             }
@@ -198,61 +199,51 @@ fn list_contexts(text: &[u8], tokens: &[Token]) -> Vec<ListContext> {
 }
 
 fn follows_table_keyword(text: &[u8], tokens: &[Token], at: usize, context: ListContext) -> bool {
-    let word = |i: Option<usize>, list: &[&[u8]]| {
-        let t = i.and_then(|i| tokens.get(i));
-        t.is_some_and(|t| is_any_word(text, *t, list))
-    };
-    let before = at.checked_sub(1);
+    let is = |i: usize, words: &[&str]| is_any_word_at(text, tokens, i, words);
+    let before = at - 1;
     // A name after a dot, as in `information_schema.TABLES`, is not a keyword.
-    if at >= 2
-        && tokens
-            .get(at - 2)
-            .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
-    {
+    if is_op_at(tokens, at.wrapping_sub(2), Op::Dot) {
         return false;
     }
-    if word(
-        before,
-        &[
-            b"JOIN",
-            b"STRAIGHT_JOIN",
-            b"INTO",
-            b"TABLE",
-            b"TABLES",
-            b"REFERENCES",
-        ],
-    ) {
-        return !before.is_some_and(|b| is_modifier(text, tokens, b));
+    if is(before, &["JOIN", "STRAIGHT_JOIN", "TABLES"]) || is(before, &BEFORE_COLUMN_LIST) {
+        return !is_modifier(text, tokens, before);
     }
-    if word(before, &[b"FROM"]) {
+    if is(before, &["FROM"]) {
         return !context.is_argument;
     }
-    if word(before, &[b"UPDATE"]) {
-        return !word(at.checked_sub(2), &[b"KEY", b"FOR"]);
+    if is(before, &["UPDATE"]) {
+        return !is(at.wrapping_sub(2), &["KEY", "FOR"]);
     }
-    let modifiers = [
-        &b"LOW_PRIORITY"[..],
-        b"HIGH_PRIORITY",
-        b"DELAYED",
-        b"IGNORE",
-        b"INSERT",
-        b"REPLACE",
-    ];
-    let changes = word(Some(0), &[b"INSERT", b"REPLACE", b"UPDATE"]);
-    changes && word(before, &modifiers) || word(before, &[b"LIKE"]) && word(Some(0), &[b"CREATE"])
+    let follows_verb = is(before, &INSERT_MODIFIERS) || is(before, &["INSERT", "REPLACE"]);
+    follows_verb && is(0, &["INSERT", "REPLACE", "UPDATE"])
+        || is(before, &["LIKE"]) && is(0, &["CREATE"])
 }
 
 /// Index of the innermost opening parenthesis that encloses `at`.
 pub(crate) fn enclosing(tokens: &[Token], at: usize) -> Option<usize> {
+    outward(tokens, at).find(|i| is_op_at(tokens, *i, Op::LParen))
+}
+
+/// The indexes before `at`, nearest first, without the parenthesized groups that close before it.
+pub(crate) fn outward(tokens: &[Token], at: usize) -> impl Iterator<Item = usize> {
     let mut depth = 0usize;
-    for i in (0..at).rev() {
+    (0..at).rev().filter(move |i| {
         budget::spend(1);
-        match tokens.get(i)?.kind {
-            TokenKind::Op(Op::RParen) => depth += 1,
-            TokenKind::Op(Op::LParen) if depth == 0 => return Some(i),
-            TokenKind::Op(Op::LParen) => depth -= 1,
-            _ => {}
+        match tokens.get(*i).map(|t| t.kind) {
+            Some(TokenKind::Op(Op::RParen)) => depth += 1,
+            Some(TokenKind::Op(Op::LParen)) if depth > 0 => depth -= 1,
+            _ => return depth == 0,
         }
+        false
+    })
+}
+
+/// The first token of each item in the list that starts at `from` and ends with its statement or parenthesis.
+pub(crate) fn item_starts(text: &[u8], tokens: &[Token], from: usize) -> Vec<usize> {
+    let mut c = Cursor::new(text, tokens, LexMode::default()).at(from);
+    let mut starts = vec![from];
+    while c.skip_item().is_some() && c.eat_op(Op::Comma) {
+        starts.push(c.index);
     }
-    None
+    starts
 }

@@ -17,11 +17,11 @@ use crate::analyze::table_references::CommonPlacement;
 use crate::plan::Planner;
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{DdlError, ErrorClass};
-use sql::ObjectName;
 use sql::ddl::{CreateTable, Ddl};
 use sql::shard_by::ShardBy;
 use sql::splice::Splices;
 use std::ops::Range;
+use std::sync::Arc;
 
 /// The plan of a DDL statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,7 +59,7 @@ impl Planner<'_> {
     fn check_ddl(&self, ddl: &Ddl) -> Result<(), Refusal> {
         let (catalog, text, tokens) = (self.ctx.catalog, self.text, self.tokens);
         match ddl {
-            Ddl::CreateTable(t) if !t.temporary => match self.table(&t.table) {
+            Ddl::CreateTable(t) if !t.temporary => match self.ctx.table(&t.table) {
                 Some(_) if !t.or_replace => Ok(()),
                 Some(old) if !matches!(old.placement, Placement::Single(_)) => {
                     let table = old.name.to_string();
@@ -74,8 +74,10 @@ impl Planner<'_> {
                 }
             },
             Ddl::AlterTable { table, actions, .. } => {
-                let check = |table| alter::check_alter(catalog, table, actions, (text, tokens));
-                self.table(table).map_or(Ok(()), check)
+                let check = |table: &Arc<Table>| {
+                    alter::check_alter(catalog, table, actions, (text, tokens))
+                };
+                self.ctx.table(table).map_or(Ok(()), check)
             }
             Ddl::RenameTable { pairs, if_exists } => {
                 let named =
@@ -102,24 +104,24 @@ impl Planner<'_> {
                 temporary: true, ..
             } => None,
             Ddl::DropTable { tables, .. } => {
-                let known = tables.iter().filter_map(|t| self.table(t));
+                let known = tables.iter().filter_map(|t| self.ctx.table(t));
                 Some(known.map(|t| steps::drop_table(catalog, t)).collect())
             }
             Ddl::AlterTable { table, .. }
             | Ddl::DropIndex(table)
             | Ddl::CreateIndex { table, .. } => {
-                let table = self.table(table)?;
+                let table = self.ctx.table(table)?;
                 one(self.verbatim_step(vec![table.name.clone()], shards_of(catalog, table)))
             }
             Ddl::RenameTable { pairs, .. } => {
-                let shards = shards_of(catalog, self.table(&pairs.first()?.0)?);
+                let shards = shards_of(catalog, self.ctx.table(&pairs.first()?.0)?);
                 let names = pairs.iter().flat_map(|(from, to)| [from, to]);
                 let objects = names
                     .map(|n| self.ctx.full_name(n))
                     .collect::<Option<_>>()?;
                 one(self.verbatim_step(objects, shards))
             }
-            Ddl::Truncate(table) => one(steps::truncate(catalog, self.table(table)?)),
+            Ddl::Truncate(table) => one(steps::truncate(catalog, self.ctx.table(table)?)),
             Ddl::CreateDatabase { name, shard, .. } => {
                 let sql = self.text_without(shard.as_ref().map(|(range, _)| range));
                 one(steps::of_database(catalog, name, sql))
@@ -138,9 +140,9 @@ impl Planner<'_> {
                 one(self.verbatim_step(vec![name], shards))
             }
             Ddl::DropView { views, .. } => {
-                let known = views.iter().filter_map(|v| self.table(v));
+                let known = views.iter().filter_map(|v| self.ctx.table(v));
                 let views = known.filter(|t| t.is_view());
-                let step = |t: &Table| steps::drop_view(&t.name, shards_of(catalog, t));
+                let step = |t: &Arc<Table>| steps::drop_view(&t.name, shards_of(catalog, t));
                 Some(views.map(step).collect())
             }
             Ddl::Routine(_) | Ddl::Maintain(_) => None,
@@ -155,7 +157,7 @@ impl Planner<'_> {
             _ if t.temporary => return None,
             (_, Some(rule)) => shards_by(catalog, Some(rule), &name)?,
             (_, None) if has_pending_rule => catalog.native_shards(),
-            (Some(like), None) => shards_of(catalog, self.table(like)?),
+            (Some(like), None) => shards_of(catalog, self.ctx.table(like)?),
             (None, None) => shards_by(catalog, None, &name)?,
         };
         let sql = self.text_without(t.clause.as_ref());
@@ -192,10 +194,5 @@ impl Planner<'_> {
             splices.replace(range.clone(), "");
         }
         String::from_utf8_lossy(&splices.apply(self.text)).into_owned()
-    }
-
-    fn table(&self, name: &ObjectName) -> Option<&Table> {
-        let table = self.ctx.catalog.tables.get(&self.ctx.full_name(name)?)?;
-        Some(table)
     }
 }

@@ -76,7 +76,7 @@ pub(super) fn parse(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStat
 fn privilege(c: &mut Cursor<'_>) -> ParseResult<String> {
     let mut words = Vec::new();
     while let Some(word) = c.peek().filter(|t| t.kind == TokenKind::Word)
-        && !["ON", "TO", "FROM"].iter().any(|end| c.is_word(end))
+        && !c.is_any(&["ON", "TO", "FROM"])
     {
         words.push(String::from_utf8_lossy(c.bytes(word)).to_ascii_uppercase());
         c.next();
@@ -86,9 +86,7 @@ fn privilege(c: &mut Cursor<'_>) -> ParseResult<String> {
 }
 
 fn target(c: &mut Cursor<'_>) -> ParseResult<GrantTarget> {
-    let is_qualifier = c
-        .peek_at(1)
-        .is_some_and(|t| t.kind == TokenKind::Op(Op::Dot));
+    let is_qualifier = c.is_op_at(1, Op::Dot);
     let kinds: &[&str] = if is_qualifier {
         &[]
     } else {

@@ -23,7 +23,8 @@ const NEEDS_REAL_TABLE: [&str; 11] = [
     "UNION",
 ];
 /// Words after DROP that do not start a column name.
-const NOT_COLUMNS: [&str; 6] = ["INDEX", "KEY", "PRIMARY", "FOREIGN", "CONSTRAINT", "CHECK"];
+pub(super) const NOT_COLUMNS: [&str; 6] =
+    ["INDEX", "KEY", "PRIMARY", "FOREIGN", "CONSTRAINT", "CHECK"];
 
 /// What an ALTER TABLE or CREATE INDEX says about its execution.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -102,7 +103,7 @@ impl AlterClauses {
         if !c.eat("DROP") {
             return;
         }
-        if c.eat_one(&NOT_COLUMNS).is_some() {
+        if c.eat_any(&NOT_COLUMNS) {
             self.drops_index = true;
             return;
         }

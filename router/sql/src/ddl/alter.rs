@@ -1,10 +1,11 @@
 //! Parser for ALTER. Extracts the actions that affect keys, names or other tables.
 
 use super::Ddl;
+use super::algorithm::NOT_COLUMNS;
 use crate::TokenRange;
 use crate::cursor::Cursor;
 use crate::ident::ObjectName;
-use crate::lexer::{Op, TokenKind};
+use crate::lexer::Op;
 
 /// A foreign key of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,7 +85,7 @@ pub enum AlterAction {
 
 /// Parses the rest of an ALTER statement.
 pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
-    if c.eat_one(&["DATABASE", "SCHEMA"]).is_some() {
+    if c.eat_any(&["DATABASE", "SCHEMA"]) {
         return Some(Ddl::AlterDatabase(database_name(c)));
     }
     c.eat_one(&["ONLINE", "IGNORE"]);
@@ -108,9 +109,7 @@ pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
         if c.eat("VIEW") {
             return super::create_view(c, true);
         }
-        if c.eat_one(&["PROCEDURE", "FUNCTION", "EVENT", "SEQUENCE", "SERVER"])
-            .is_some()
-        {
+        if c.eat_any(&["PROCEDURE", "FUNCTION", "EVENT", "SEQUENCE", "SERVER"]) {
             c.eat_all(&["IF", "EXISTS"]);
             return Some(Ddl::Routine(c.object_name()?));
         }
@@ -140,16 +139,7 @@ pub(super) fn split_at_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>,
     let mut out = Vec::new();
     while !c.at_end() && c.index < end {
         let start = c;
-        let mut depth = 0usize;
-        while let Some(t) = c.peek().filter(|_| c.index < end) {
-            match t.kind {
-                TokenKind::Op(Op::LParen) => depth += 1,
-                TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
-                TokenKind::Op(Op::Comma) if depth == 0 => break,
-                _ => {}
-            }
-            c.next();
-        }
+        c.skip_until(|c| c.index >= end || c.is_op(Op::Comma));
         out.push((start, c.index));
         c.eat_op(Op::Comma);
     }
@@ -165,17 +155,8 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
     out.extend(added_auto_increment(c, end).or_else(|| modified_auto_increment(c, end)));
     out.extend(redefined(c, end).or_else(|| collation(c, end)));
     out.extend(renamed(c));
-    if c.eat_one(&["DROP", "MODIFY", "CHANGE", "ALTER"]).is_some() {
-        let key = [
-            "INDEX",
-            "KEY",
-            "PRIMARY",
-            "FOREIGN",
-            "CONSTRAINT",
-            "PARTITION",
-            "CHECK",
-        ];
-        if !key.iter().any(|w| c.is_word(w)) {
+    if c.eat_any(&["DROP", "MODIFY", "CHANGE", "ALTER"]) {
+        if !c.is_any(&NOT_COLUMNS) && !c.is_word("PARTITION") {
             c.eat("COLUMN");
             c.eat_all(&["IF", "EXISTS"]);
             out.extend(column_name(&mut c).map(AlterAction::Column));
@@ -184,7 +165,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         if c.eat("COLUMN") {
             c.eat_all(&["IF", "EXISTS"]);
             out.extend(column_name(&mut c).map(AlterAction::Column));
-        } else if c.eat_one(&["INDEX", "KEY"]).is_none() {
+        } else if !c.eat_any(&["INDEX", "KEY"]) {
             c.eat_one(&["TO", "AS"]);
             c.eat_op(Op::Eq);
             out.extend(c.object_name().map(AlterAction::RenameTo));
@@ -193,7 +174,7 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
         let word = (c.index..end).find(|i| c.at(*i).is_word("TABLE"));
         let other = word.and_then(|i| c.at(i + 1).object_name());
         out.push(AlterAction::ExchangePartition(other));
-    } else if c.eat("CONVERT") && c.eat_one(&["PARTITION", "TABLE"]).is_some() {
+    } else if c.eat("CONVERT") && c.eat_any(&["PARTITION", "TABLE"]) {
         out.push(AlterAction::ExchangePartition(None));
     } else if !c.is_word("ADD") && (c.index..end).any(|i| is_rule_comment(c.at(i))) {
         // Table options need not be separated by commas.
@@ -237,9 +218,7 @@ fn collation(c: Cursor<'_>, end: usize) -> Option<AlterAction> {
         return Some(AlterAction::Converted);
     }
     let has = |word: &&str| (c.index..end).any(|i| c.at(i).is_word(word));
-    let of_column = ["ADD", "MODIFY", "CHANGE", "ALTER"]
-        .iter()
-        .any(|w| c.is_word(w));
+    let of_column = c.is_any(&["ADD", "MODIFY", "CHANGE", "ALTER"]);
     let is_option = !of_column && ["CHARSET", "CHARACTER", "CHAR", "COLLATE"].iter().any(has);
     is_option.then_some(AlterAction::DefaultCollation)
 }
@@ -252,31 +231,15 @@ fn is_rule_comment(mut c: Cursor<'_>) -> bool {
     c.string().is_some_and(|text| super::is_rule_text(&text))
 }
 
-/// Consumes a column name, which may be qualified with its table and database.
+/// Consumes a column name, which may start with a dot here.
 pub(super) fn column_name(c: &mut Cursor<'_>) -> Option<String> {
     c.eat_op(Op::Dot);
-    let mut name = c.spelling()?;
-    while c.eat_op(Op::Dot) {
-        name = c.spelling()?;
-    }
-    Some(name)
+    c.column_name()
 }
 
 /// True if an index, constraint or partition definition starts at the cursor.
 fn is_non_column_definition(c: &Cursor<'_>) -> bool {
-    const OTHERS: [&str; 10] = [
-        "UNIQUE",
-        "PRIMARY",
-        "KEY",
-        "INDEX",
-        "CONSTRAINT",
-        "FOREIGN",
-        "CHECK",
-        "FULLTEXT",
-        "SPATIAL",
-        "PARTITION",
-    ];
-    OTHERS.iter().any(|w| c.is_word(w))
+    c.is_any(&NOT_COLUMNS) || c.is_any(&["UNIQUE", "FULLTEXT", "SPATIAL", "PARTITION"])
 }
 
 /// Returns the column that an action defines, and leaves the cursor after its name.
@@ -309,26 +272,21 @@ fn is_serial(mut c: Cursor<'_>, end: usize) -> bool {
     found
 }
 
-fn added_auto_increment(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
-    if c.is_word("ADD") && is_serial(c, end) {
-        return Some(AlterAction::AddAutoIncrement);
-    }
-    let mut adds = c.eat("ADD");
-    while adds && c.index < end {
-        if c.eat("AUTO_INCREMENT") {
-            return Some(AlterAction::AddAutoIncrement);
-        }
-        adds = c.next().is_some();
-    }
-    None
+/// True if an action has SERIAL, or AUTO_INCREMENT from token `from` on.
+fn is_auto_increment(action: Cursor<'_>, from: usize, end: usize) -> bool {
+    is_serial(action, end) || (from..end).any(|i| action.at(i).is_word("AUTO_INCREMENT"))
+}
+
+fn added_auto_increment(c: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    let adds = c.is_word("ADD") && is_auto_increment(c, c.index, end);
+    adds.then_some(AlterAction::AddAutoIncrement)
 }
 
 fn modified_auto_increment(start: Cursor<'_>, end: usize) -> Option<AlterAction> {
     let mut c = start;
     let column = defined_column(&mut c).filter(|_| !start.is_word("ADD"))?;
     let name = c.at(c.index - 1).name()?;
-    let is_explicit = (c.index..end).any(|i| c.at(i).is_word("AUTO_INCREMENT"));
-    (is_explicit || is_serial(start, end))
+    is_auto_increment(start, c.index, end)
         .then_some(AlterAction::MakeAutoIncrement { column, name })
 }
 

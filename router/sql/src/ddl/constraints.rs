@@ -66,7 +66,7 @@ impl ConstraintClauses {
     fn statement(&mut self, mut c: Cursor<'_>) -> Option<()> {
         let verb = c.eat_one(&["CREATE", "ALTER"])?;
         let options = ["OR", "REPLACE", "TEMPORARY", "ONLINE", "IGNORE"];
-        while c.eat_one(&options).is_some() {}
+        while c.eat_any(&options) {}
         c.eat_one(&["TABLE"])?;
         eat_condition(&mut c);
         c.object_name()?;
@@ -159,7 +159,7 @@ impl ConstraintClauses {
             }
             let is_unique = matches!(kind, "PRIMARY" | "UNIQUE");
             self.indexes.push(DeclaredIndex { columns, is_unique });
-        } else if c.eat_one(&["CHECK", "FULLTEXT", "SPATIAL"]).is_none() {
+        } else if !c.eat_any(&["CHECK", "FULLTEXT", "SPATIAL"]) {
             self.column(c, item)?;
         }
         Some(())
@@ -171,7 +171,7 @@ impl ConstraintClauses {
         while c.index < item.end {
             let start = c.index;
             let is_unique = c.eat_all(&["UNIQUE", "KEY"]) || c.eat("UNIQUE");
-            let is_primary = c.eat_one(&["KEY", "SERIAL"]).is_some();
+            let is_primary = c.eat_any(&["KEY", "SERIAL"]);
             if is_unique || is_primary {
                 let (columns, is_unique) = (vec![column.clone()], true);
                 self.indexes.push(DeclaredIndex { columns, is_unique });

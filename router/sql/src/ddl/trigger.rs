@@ -20,9 +20,7 @@ pub struct TriggerHead {
 
 /// Parses the head of CREATE TRIGGER; returns `None` for other statements.
 pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
-    if !c.eat("CREATE") {
-        return None;
-    }
+    c.expect_word("CREATE")?;
     let replaces = c.is_word("OR");
     // OR REPLACE and DEFINER = user@host come first.
     while !c.eat("TRIGGER") {
@@ -40,7 +38,7 @@ pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
     }
     let table = c.object_name()?;
     c.eat_all(&["FOR", "EACH", "ROW"]);
-    if c.eat_one(&["FOLLOWS", "PRECEDES"]).is_some() {
+    if c.eat_any(&["FOLLOWS", "PRECEDES"]) {
         c.object_name()?;
     }
     Some(TriggerHead {

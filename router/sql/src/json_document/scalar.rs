@@ -1,5 +1,7 @@
 //! JSON value types, and the SQL expressions that reproduce a value of each type.
 
+use crate::literal::hex;
+
 /// Maximum number of digits that a server parses into a double without rounding twice.
 const EXACT_DIGITS_MAX: usize = 15;
 /// Maximum precision of DECIMAL.
@@ -46,10 +48,6 @@ pub(super) const TYPE_NAMES: [(&str, Kind); 16] = [
     ("BIT", Kind::Opaque),
     ("OPAQUE", Kind::Opaque),
 ];
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
-}
 
 fn has_digits_and(extra: &str, text: &str) -> bool {
     !text.is_empty() && (text.chars()).all(|c| c.is_ascii_digit() || extra.contains(c))

@@ -6,18 +6,13 @@ use crate::lexer::Op;
 impl Outline<'_> {
     /// Splits `range` at its top-level ORs. Returns it unsplit if it has a CASE, an assignment or `||`.
     pub fn disjuncts(&self, range: TokenRange) -> Vec<TokenRange> {
-        let (mut out, mut start) = (Vec::new(), range.start);
-        for at in self.top_level(range) {
-            if self.is_word(at, &["CASE"]) || self.is_op(at, Op::OrOr) || self.is_op(at, Op::Assign)
-            {
-                return vec![range];
-            } else if self.is_word(at, &["OR"]) {
-                out.push(TokenRange::new(start, at));
-                start = at + 1;
-            }
+        let is_unclear = |at| {
+            self.is_word(at, &["CASE"]) || self.is_op(at, Op::OrOr) || self.is_op(at, Op::Assign)
+        };
+        if self.top_level(range).any(is_unclear) {
+            return vec![range];
         }
-        out.push(TokenRange::new(start, range.end));
-        out
+        self.split(range, |at| self.is_word(at, &["OR"]))
     }
 
     /// Splits `range` at its top-level ANDs. Returns it unsplit if it has an operator of lower precedence.

@@ -1,6 +1,6 @@
 //! Recognizes simple queries that mean the same under sql_mode=ORACLE.
 
-use super::is_word;
+use crate::cursor::is_any_word_at;
 use crate::lexer::{Op, Token, TokenKind};
 
 /// Words that the ORACLE grammar interprets differently, or that introduce other queries.
@@ -23,11 +23,7 @@ const BEFORE_PARENTHESIS: [&str; 6] = ["WHERE", "ON", "AND", "OR", "NOT", "IN"];
 
 /// True for a single SELECT with only identifiers, values, comparisons, lists and logical operators.
 pub fn is_plain_select(text: &[u8], tokens: &[Token]) -> bool {
-    let is = |at, words: &[&str]| {
-        words
-            .iter()
-            .any(|w| is_word(text, tokens, at, w.as_bytes()))
-    };
+    let is = |at, words: &[&str]| is_any_word_at(text, tokens, at, words);
     let is_plain = |at: usize| match tokens[at].kind {
         TokenKind::Word => !is(at, &OTHER_WORDS) && !is(at, &["SELECT"]),
         TokenKind::QuotedName | TokenKind::Param => true,

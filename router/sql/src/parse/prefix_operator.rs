@@ -3,7 +3,9 @@
 //! AS BINARY)` and `(NOT operand)` wherever the tokens alone show where the operand ends.
 
 use super::is_word;
+use crate::cursor::{is_any_word_at, is_op_at};
 use crate::lexer::{Op, Token, TokenKind};
+use crate::parse::top_level;
 use sqlparser::tokenizer::Token as Pt;
 
 /// Words that start an operand whose end cannot be found without parsing.
@@ -63,14 +65,14 @@ pub(super) enum Prefix {
 impl Prefix {
     /// Returns the prefix operator at token `at`, if any.
     pub(super) fn at(text: &[u8], tokens: &[Token], at: usize) -> Option<Self> {
-        if is_op(tokens, at, Op::Not) {
+        if is_op_at(tokens, at, Op::Not) {
             return Some(Self::Not);
         }
         let before = at.wrapping_sub(1);
         let is_operator = is_word(text, tokens, at, b"BINARY")
-            && !is_any(text, tokens, before, &BEFORE_NAME)
-            && !is_op(tokens, before, Op::Dot)
-            && !is_op(tokens, at + 1, Op::RParen);
+            && !is_any_word_at(text, tokens, before, &BEFORE_NAME)
+            && !is_op_at(tokens, before, Op::Dot)
+            && !is_op_at(tokens, at + 1, Op::RParen);
         is_operator.then_some(Self::Binary)
     }
 
@@ -98,7 +100,7 @@ impl Prefix {
 pub(super) fn operand_end(text: &[u8], tokens: &[Token], at: usize) -> Option<usize> {
     let first = at + 1;
     let end = match tokens.get(first)?.kind {
-        TokenKind::Word if is_any(text, tokens, first, &OPEN_ENDED) => return None,
+        TokenKind::Word if is_any_word_at(text, tokens, first, &OPEN_ENDED) => return None,
         TokenKind::Word | TokenKind::QuotedName => end_of_name_or_call(tokens, first)?,
         // This is the type's length, as in CONVERT(a, BINARY(4)).
         TokenKind::Op(Op::LParen) if is_length(tokens, first) => return None,
@@ -109,14 +111,14 @@ pub(super) fn operand_end(text: &[u8], tokens: &[Token], at: usize) -> Option<us
     let is_ended = match tokens.get(end + 1).map(|t| t.kind) {
         None => true,
         Some(TokenKind::Op(op)) => ends_operand(op),
-        Some(_) => is_any(text, tokens, end + 1, &AFTER_OPERAND),
+        Some(_) => is_any_word_at(text, tokens, end + 1, &AFTER_OPERAND),
     };
     is_ended.then_some(end)
 }
 
 fn end_of_name_or_call(tokens: &[Token], first: usize) -> Option<usize> {
     let mut end = first;
-    while is_op(tokens, end + 1, Op::Dot) {
+    while is_op_at(tokens, end + 1, Op::Dot) {
         end += 2;
         if !matches!(
             tokens.get(end)?.kind,
@@ -125,7 +127,7 @@ fn end_of_name_or_call(tokens: &[Token], first: usize) -> Option<usize> {
             return None;
         }
     }
-    if is_op(tokens, end + 1, Op::LParen) {
+    if is_op_at(tokens, end + 1, Op::LParen) {
         closing_parenthesis(tokens, end + 1)
     } else {
         Some(end)
@@ -136,19 +138,12 @@ fn is_length(tokens: &[Token], open: usize) -> bool {
     tokens
         .get(open + 1)
         .is_some_and(|t| t.kind == TokenKind::Int)
-        && is_op(tokens, open + 2, Op::RParen)
+        && is_op_at(tokens, open + 2, Op::RParen)
 }
 
 fn closing_parenthesis(tokens: &[Token], open: usize) -> Option<usize> {
-    let mut depth = 0usize;
-    (open..tokens.len()).find(|i| {
-        match tokens[*i].kind {
-            TokenKind::Op(Op::LParen) => depth += 1,
-            TokenKind::Op(Op::RParen) => depth -= 1,
-            _ => {}
-        }
-        depth == 0
-    })
+    // A closing parenthesis counts as outside its group.
+    Some(open + top_level(&tokens[open..]).next()?)
 }
 
 fn ends_operand(op: Op) -> bool {
@@ -156,16 +151,6 @@ fn ends_operand(op: Op) -> bool {
     let compares = matches!(op, Eq | Ne | Lt | Le | Gt | Ge | NullSafeEq);
     let computes = matches!(op, Plus | Minus | Star | Slash | Percent | BitAnd | BitOr);
     compares || computes || matches!(op, RParen | Comma | Semicolon | AndAnd)
-}
-
-fn is_op(tokens: &[Token], at: usize, op: Op) -> bool {
-    tokens.get(at).is_some_and(|t| t.kind == TokenKind::Op(op))
-}
-
-fn is_any(text: &[u8], tokens: &[Token], at: usize, words: &[&str]) -> bool {
-    words
-        .iter()
-        .any(|w| is_word(text, tokens, at, w.as_bytes()))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Adapts forms of UPDATE and DELETE that sqlparser supports only with other keywords or in another order.
 
 use super::{is_word, top_level};
+use crate::cursor::is_op_at;
 use crate::lexer::{Op, Token, TokenKind};
 
 /// Returns token indexes in sqlparser's order: it expects the RETURNING of a DELETE before ORDER BY and
@@ -52,18 +53,12 @@ pub(super) fn target_stars(text: &[u8], tokens: &[Token]) -> Vec<usize> {
     let Some(from) = first(b"FROM").filter(|_| is(verb, b"DELETE")) else {
         return Vec::new();
     };
-    let op = |i: usize, op| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(op));
+    let op = |i: usize, op| is_op_at(tokens, i, op);
     let condition = first(b"WHERE").unwrap_or(tokens.len());
-    let end = first(b"USING").filter(|u| *u < condition && is_targets_end(tokens, *u));
+    // The USING of a join is followed by a parenthesized column list.
+    let end = first(b"USING").filter(|u| *u < condition && !op(u + 1, Op::LParen));
     let dots = (verb..end.unwrap_or(from)).filter(|i| op(*i, Op::Dot) && op(i + 1, Op::Star));
     dots.flat_map(|i| [i, i + 1]).collect()
-}
-
-/// False for the USING of a join, which is followed by a parenthesized column list.
-fn is_targets_end(tokens: &[Token], using: usize) -> bool {
-    tokens
-        .get(using + 1)
-        .is_none_or(|t| t.kind != TokenKind::Op(Op::LParen))
 }
 
 /// Returns the token index of an UPDATE or DELETE verb, which may follow a WITH clause; 0 for other

@@ -2,7 +2,7 @@
 
 use super::{Assignment, SetTarget, SetValueKind, value};
 use crate::cursor::Cursor;
-use crate::lexer::{Op, Token, TokenKind};
+use crate::lexer::{Token, TokenKind};
 
 /// Returns the assignments after SET if all are global and independent of the session; otherwise none.
 pub(super) fn assignments(c: Cursor<'_>) -> Vec<Assignment> {
@@ -22,10 +22,9 @@ fn is_session_independent(c: Cursor<'_>, token: Token) -> bool {
 }
 
 fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
-    let mut out = Vec::new();
     // GLOBAL also applies to the assignments that follow.
     let mut global = false;
-    loop {
+    let assignments = c.list(|c| {
         global |= c.eat("GLOBAL");
         let t = c.peek()?;
         let name = match t.kind {
@@ -38,24 +37,19 @@ fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
             _ if global => c.name()?.to_ascii_lowercase(),
             _ => return None,
         };
-        let before = c;
-        let (value, kind) = value(&mut c)?;
+        let before = *c;
+        let (value, kind) = value(c)?;
         let mut tokens = before.rest().iter().take(c.index - before.index);
-        if kind == SetValueKind::Expression && !tokens.all(|t| is_session_independent(c, *t)) {
+        if kind == SetValueKind::Expression && !tokens.all(|t| is_session_independent(*c, *t)) {
             return None;
         }
         let target = SetTarget::Session(name);
-        out.push(Assignment {
+        Some(Assignment {
             is_unscoped: false,
             target,
             value,
             kind,
-        });
-        if c.at_end() {
-            return Some(out);
-        }
-        if !c.eat_op(Op::Comma) {
-            return None;
-        }
-    }
+        })
+    })?;
+    c.at_end().then_some(assignments)
 }

@@ -36,11 +36,17 @@ pub struct IntervalOption {
 impl IntervalOption {
     /// Parses the option after the word INTERVAL.
     pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Self, ClauseError> {
-        let matched = c.eat_op(Op::LParen);
-        require(c, matched, "a period in parentheses: INTERVAL (1 MONTH)")?;
+        require(
+            c.eat_op(Op::LParen),
+            c,
+            "a period in parentheses: INTERVAL (1 MONTH)",
+        )?;
         let every = period(c)?;
-        let matched = c.eat_op(Op::RParen);
-        require(c, matched, "the closing parenthesis of the period")?;
+        require(
+            c.eat_op(Op::RParen),
+            c,
+            "the closing parenthesis of the period",
+        )?;
         let mut option = Self {
             every,
             shards: Vec::new(),
@@ -52,8 +58,8 @@ impl IntervalOption {
         };
         loop {
             if c.eat_all(&["STORE", "IN"]) {
-                let list = c.name_list();
-                option.shards = expect_some(c, list, "a list of shards: STORE IN (s1, s2)")?;
+                option.shards =
+                    expect_some(c.name_list(), c, "a list of shards: STORE IN (s1, s2)")?;
             } else if c.eat("PRECREATE") {
                 option.precreate = count(c)?;
             } else if c.eat_all(&["EXPIRE", "AFTER"]) {
@@ -69,7 +75,7 @@ fn count(c: &mut Cursor<'_>) -> Result<u32, ClauseError> {
     let token = c.peek().filter(|t| t.kind == TokenKind::Int);
     let count = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
     let count = count.filter(|n| (1..=COUNT_MAX).contains(n));
-    let count = expect_some(c, count, "an integer from 1 to 9999")?;
+    let count = expect_some(count, c, "an integer from 1 to 9999")?;
     c.next();
     Ok(count)
 }
@@ -81,7 +87,7 @@ fn period(c: &mut Cursor<'_>) -> Result<RulePeriod, ClauseError> {
         "MONTH" => RulePeriod::Months(count),
         _ => RulePeriod::Months(COUNT_MAX.min(count * 12)),
     });
-    expect_some(c, period, "DAY, MONTH or YEAR")
+    expect_some(period, c, "DAY, MONTH or YEAR")
 }
 
 impl fmt::Display for RulePeriod {

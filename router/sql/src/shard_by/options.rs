@@ -49,10 +49,13 @@ impl ForeignKeyOption {
         if !c.eat_all(&["FOREIGN", "KEY"]) {
             return Ok(None);
         }
-        let list = c.name_list();
-        let columns = expect_some(c, list, "the referencing columns: FOREIGN KEY (order_id)")?;
+        let columns = expect_some(
+            c.name_list(),
+            c,
+            "the referencing columns: FOREIGN KEY (order_id)",
+        )?;
         let mode = ForeignKeyMode::parse(c, ForeignKeyMode::NotEnforcedWithoutCascade);
-        let mode = expect_some(c, mode, "COLOCATED, or NOT ENFORCED [WITHOUT CASCADE]")?;
+        let mode = expect_some(mode, c, "COLOCATED, or NOT ENFORCED [WITHOUT CASCADE]")?;
         Ok(Some(Self { columns, mode }))
     }
 }
@@ -83,8 +86,8 @@ impl RuleOptions {
                 continue;
             }
             if c.eat_all(&["TRUST", "UNIQUE"]) {
-                let list = c.name_list();
-                let columns = expect_some(c, list, "the columns to trust: TRUST UNIQUE (id)")?;
+                let columns =
+                    expect_some(c.name_list(), c, "the columns to trust: TRUST UNIQUE (id)")?;
                 options.trusted_unique.push(columns);
                 continue;
             }

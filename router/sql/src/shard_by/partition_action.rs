@@ -59,14 +59,14 @@ pub enum PartitionAction {
 impl PartitionAction {
     /// Parses a whole statement. Returns `None` unless it is an ALTER TABLE with one of these actions.
     pub fn parse(mut c: Cursor<'_>) -> Option<Result<Self, ClauseError>> {
-        c.eat("ALTER").then_some(())?;
+        c.expect_word("ALTER")?;
         c.eat("ONLINE");
-        c.eat("TABLE").then_some(())?;
+        c.expect_word("TABLE")?;
         c.eat_all(&["IF", "EXISTS"]);
         c.object_name()?;
         eat_wait(&mut c)?;
         // These actions copy no table and lock none.
-        while c.eat_one(&["ALGORITHM", "LOCK"]).is_some() {
+        while c.eat_any(&["ALGORITHM", "LOCK"]) {
             c.eat_op(Op::Eq);
             c.next();
             c.eat_op(Op::Comma);
@@ -118,7 +118,7 @@ fn action(c: &mut Cursor<'_>, verb: &str) -> Result<PartitionAction, ClauseError
         "TRUNCATE" => PartitionAction::Truncate(Some(names(c)?)),
         _ => {
             let (names, matched) = (names(c)?, c.eat("INTO"));
-            super::require(c, matched, "INTO and the new partitions")?;
+            super::require(matched, c, "INTO and the new partitions")?;
             let into = parts(c, definition)?;
             PartitionAction::Reorganize { names, into }
         }
@@ -126,9 +126,7 @@ fn action(c: &mut Cursor<'_>, verb: &str) -> Result<PartitionAction, ClauseError
 }
 
 fn set_interval(c: &mut Cursor<'_>) -> Result<PartitionAction, ClauseError> {
-    let mut empty = *c;
-    if empty.eat_op(Op::LParen) && empty.eat_op(Op::RParen) {
-        *c = empty;
+    if c.eat_empty_parentheses() {
         return Ok(PartitionAction::SetInterval(None));
     }
     Ok(PartitionAction::SetInterval(Some(IntervalOption::parse(
@@ -137,14 +135,7 @@ fn set_interval(c: &mut Cursor<'_>) -> Result<PartitionAction, ClauseError> {
 }
 
 fn names(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
-    let mut out = Vec::new();
-    loop {
-        let name = c.spelling();
-        out.push(expect_some(c, name, "the name of a partition")?);
-        if !c.eat_op(Op::Comma) {
-            return Ok(out);
-        }
-    }
+    expect_some(c.list(Cursor::spelling), c, "the name of a partition")
 }
 
 fn definition(c: &mut Cursor<'_>, name: String) -> Result<PartitionDefinition, ClauseError> {

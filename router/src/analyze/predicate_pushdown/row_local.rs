@@ -8,6 +8,7 @@ use crate::analyze::expr_children::{Part, parts};
 use crate::parse::functions::Effects;
 use catalog::Table;
 use sql::Op;
+use sql::ident::is_one_of;
 use sqlparser::ast::Expr;
 
 /// Functions that take a column rather than its value.
@@ -42,9 +43,7 @@ fn depends_only_on_arguments(call: &Call) -> bool {
     besides_clock == Some(Effects::default())
         && !call.is_stored
         && !call.combines_rows()
-        && !COLUMN_FUNCTIONS
-            .iter()
-            .any(|n| name.eq_ignore_ascii_case(n))
+        && !is_one_of(&name, &COLUMN_FUNCTIONS)
 }
 
 /// True if `e` contains a full-text search, or an IS NULL whose meaning depends on its position.

@@ -1,20 +1,13 @@
 //! The privileges that INSERT, REPLACE, UPDATE and DELETE require.
 
 use super::{PrivilegeCollector, targets};
+use crate::parse::tokens::INSERT_MODIFIERS;
 use catalog::Privilege::{Delete, Insert, Select, Update};
 use catalog::SameName;
 use sql::ident::name_of;
 use sql::{ObjectName, Op, TokenKind};
 
-const MODIFIERS: [&str; 7] = [
-    "LOW_PRIORITY",
-    "HIGH_PRIORITY",
-    "DELAYED",
-    "QUICK",
-    "IGNORE",
-    "INTO",
-    "FROM",
-];
+const BEFORE_TABLE: [&str; 3] = ["QUICK", "INTO", "FROM"];
 
 impl PrivilegeCollector<'_> {
     /// Collects the privileges of the DML statement that starts at token `start`.
@@ -26,7 +19,7 @@ impl PrivilegeCollector<'_> {
         let at_verb = self.cursor(start + sql::parse::verb_at(self.text, rest));
         let mut c = at_verb;
         let verb = c.eat_one(&["INSERT", "REPLACE", "UPDATE", "DELETE"]);
-        while c.eat_one(&MODIFIERS).is_some() {}
+        while c.eat_any(&INSERT_MODIFIERS) || c.eat_any(&BEFORE_TABLE) {}
         let first_at = c.index;
         // On MySQL, RETURNING can be an alias, which would hide the tables after it.
         let is_ambiguous = !self.ctx.flavor.mariadb && self.has("RETURNING");
@@ -99,11 +92,7 @@ impl PrivilegeCollector<'_> {
     fn sources(&mut self, target_at: usize, after: usize) {
         // Common table expressions precede the target.
         self.reads(0..target_at);
-        let is_query = |at: &usize| {
-            ["SELECT", "TABLE"]
-                .iter()
-                .any(|word| self.cursor(*at).is_word(word))
-        };
+        let is_query = |at: &usize| self.cursor(*at).is_any(&["SELECT", "TABLE"]);
         let end = self.tokens.len();
         self.reads((after..end).find(is_query).unwrap_or(end)..end);
     }
@@ -141,7 +130,7 @@ impl PrivilegeCollector<'_> {
                 _ if depth == 0 && (c.is_word("SET") || c.is_word("UPDATE")) => {
                     in_assignments = true
                 }
-                _ if depth == 0 && ["WHERE", "ORDER", "RETURNING"].iter().any(|w| c.is_word(w)) => {
+                _ if depth == 0 && c.is_any(&["WHERE", "ORDER", "RETURNING"]) => {
                     (in_assignments, is_possible) = (false, true);
                     is_certain |= c.is_word("RETURNING") && self.is_op(at + 1, Op::Star);
                 }

@@ -4,11 +4,11 @@
 use super::PrivilegeCollector;
 use crate::analyze::privileges::required::RequiredPrivilege;
 use crate::analyze::privileges::tables::NamedTable;
-use crate::parse::tokens::enclosing;
+use crate::parse::tokens::{enclosing, outward};
 use catalog::Privilege::{Delete, LockTables, Update};
 use catalog::{GrantLevel, PrivilegeSet, SameName};
+use sql::Statement;
 use sql::ddl::Ddl;
-use sql::{Op, Statement};
 
 /// FOR UPDATE requires one of these.
 const LOCKING: PrivilegeSet = PrivilegeSet::of(&[Update, Delete, LockTables]);
@@ -50,16 +50,7 @@ impl PrivilegeCollector<'_> {
 
     /// Returns the position of the keyword that starts the query block of the token at `at`.
     fn query_block(&self, at: usize) -> Option<usize> {
-        let mut depth = 0usize;
-        (0..at).rev().find(|before| {
-            if self.is_op(*before, Op::RParen) {
-                depth += 1;
-            } else if self.is_op(*before, Op::LParen) {
-                depth = depth.saturating_sub(1);
-            }
-            let is_name = *before > 0 && self.is_op(before - 1, Op::Dot);
-            depth == 0 && !is_name && self.cursor(*before).eat_one(&["SELECT", "TABLE"]).is_some()
-        })
+        outward(self.tokens, at).find(|i| self.cursor(*i).is_any(&["SELECT", "TABLE"]))
     }
 
     /// False if the FOR UPDATE at token `clause` has an OF list that certainly omits the table.
@@ -72,14 +63,8 @@ impl PrivilegeCollector<'_> {
         }
         reference.eat("AS");
         let alias = reference.name().unwrap_or_default();
-        while let Some(listed) = list.object_name() {
-            if listed.name.is_name(&table.name.table) || listed.name.is_name(&alias) {
-                return true;
-            }
-            if !list.eat_op(Op::Comma) {
-                return false;
-            }
-        }
-        true
+        let is_table = |name: &str| name.is_name(&table.name.table) || name.is_name(&alias);
+        let listed = list.list(|c| c.object_name());
+        listed.is_none_or(|all| all.iter().any(|object| is_table(&object.name)))
     }
 }

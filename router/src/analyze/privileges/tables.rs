@@ -4,7 +4,7 @@ use super::PrivilegeCollector;
 use crate::analyze::privileges::required::RequiredPrivilege;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::system_tables::virtual_tables::is_own;
-use crate::parse::tokens::is_word;
+use crate::parse::tokens::{INSERT_MODIFIERS, is_any_word_at, may_define_cte};
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{GrantLevel, Privilege, PrivilegeSet, SameName, TableName};
 use sql::ident::name_of;
@@ -112,25 +112,9 @@ impl PrivilegeCollector<'_> {
 
     /// True if the unqualified name at `at` can only be a table.
     fn is_row_source(&self, at: usize) -> bool {
-        let is = |at: usize, word: &str| {
-            self.tokens
-                .get(at)
-                .is_some_and(|t| is_word(self.text, *t, word.as_bytes()))
-        };
+        let is = |at: usize, words: &[&str]| is_any_word_at(self.text, self.tokens, at, words);
         let keywords = [
-            "DUAL",
-            "SELECT",
-            "WITH",
-            "VALUES",
-            "TABLE",
-            "LATERAL",
-            "OUTFILE",
-            "DUMPFILE",
-            "INTO",
-            "IGNORE",
-            "LOW_PRIORITY",
-            "HIGH_PRIORITY",
-            "DELAYED",
+            "DUAL", "SELECT", "WITH", "VALUES", "TABLE", "LATERAL", "OUTFILE", "DUMPFILE", "INTO",
         ];
         let is_cte = || {
             let names = self.cte_names.get_or_init(|| self.find_cte_names());
@@ -138,8 +122,9 @@ impl PrivilegeCollector<'_> {
         };
         // `.t` is a table of the current database.
         let start = at - usize::from(at > 0 && self.is_op(at - 1, Op::Dot));
-        (self.positions.contains(start) || at == 1 && is(0, "HANDLER"))
-            && !keywords.iter().any(|word| is(at, word))
+        (self.positions.contains(start) || at == 1 && is(0, &["HANDLER"]))
+            && !is(at, &keywords)
+            && !is(at, &INSERT_MODIFIERS)
             && !self.is_op(at + 1, Op::LParen)
             && !is_cte()
     }
@@ -149,12 +134,8 @@ impl PrivilegeCollector<'_> {
         if !self.has("WITH") {
             return BTreeSet::new();
         }
-        let defines = |at: &usize| {
-            self.is_op(at + 1, Op::LParen)
-                || self.is_op(at + 2, Op::LParen) && is_word(self.text, self.tokens[at + 1], b"AS")
-        };
-        let defined = (0..self.tokens.len()).filter(defines);
-        defined
+        (0..self.tokens.len())
+            .filter(|at| may_define_cte(self.text, self.tokens, *at))
             .filter_map(|at| name_of(self.text, self.tokens[at]))
             .collect()
     }

@@ -21,7 +21,7 @@ pub(super) fn of(mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
     if !updates && !c.eat("DELETE") {
         return None;
     }
-    while c.eat_one(&MODIFIERS).is_some() {}
+    while c.eat_any(&MODIFIERS) {}
     if updates {
         let tables = references(&mut c)?;
         return match tables.as_slice() {
@@ -64,26 +64,17 @@ fn references(c: &mut Cursor<'_>) -> Option<Vec<Reference>> {
             out.push(Reference { table, alias });
         }
         // Skip to the next table.
-        loop {
-            if c.at_end() || ENDS.iter().any(|w| c.is_word(w)) && !begins_columns(c) {
-                return Some(out);
-            }
-            if c.eat_op(Op::Comma) || c.eat_one(&JOINS).is_some() {
-                break;
-            }
-            if c.is_op(Op::LParen) {
-                c.skip_group()?
-            } else {
-                c.next();
-            }
+        let is_end = |c: &Cursor<'_>| c.is_any(&ENDS) && !begins_columns(c);
+        c.skip_until(|c| is_end(c) || c.is_op(Op::Comma) || c.is_any(&JOINS))?;
+        if !c.eat_op(Op::Comma) && !c.eat_any(&JOINS) {
+            return Some(out);
         }
     }
 }
 
 /// True at the `USING (column)` of a join.
 fn begins_columns(c: &Cursor<'_>) -> bool {
-    let next = c.peek_at(1).map(|t| t.kind);
-    c.is_word("USING") && next == Some(sql::TokenKind::Op(Op::LParen))
+    c.is_word("USING") && c.is_op_at(1, Op::LParen)
 }
 
 fn begins_more(c: &Cursor<'_>) -> bool {
@@ -109,54 +100,33 @@ fn begins_more(c: &Cursor<'_>) -> bool {
 
 /// Reads the target list of a multi-table DELETE: `a, b.*, d.c`.
 fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
-    let mut out = Vec::new();
-    loop {
+    c.list(|c| {
         let (mut database, mut name) = (None, c.name()?);
         while c.eat_op(Op::Dot) && !c.eat_op(Op::Star) {
             database = Some(std::mem::replace(&mut name, c.name()?));
         }
-        out.push(ObjectName { database, name });
-        if !c.eat_op(Op::Comma) {
-            return Some(out);
-        }
-    }
+        Some(ObjectName { database, name })
+    })
 }
 
 /// The tables whose columns SET assigns; `None` unless every column is qualified.
 fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>> {
     let mut out: Vec<ObjectName> = Vec::new();
     loop {
-        let mut parts = vec![c.name()?];
-        while c.eat_op(Op::Dot) {
-            parts.push(c.name()?);
+        let mut name = c.object_name()?;
+        if c.eat_op(Op::Dot) {
+            c.name()?;
+        } else {
+            // The two parts were the table and the column.
+            name.name = name.database.take()?;
         }
-        let name = match parts.as_slice() {
-            [table, _] => ObjectName {
-                database: None,
-                name: table.clone(),
-            },
-            [database, table, _] => ObjectName {
-                database: Some(database.clone()),
-                name: table.clone(),
-            },
-            _ => return None,
-        };
         let table = resolve_table(&name, tables)?;
         if !out.contains(&table) {
             out.push(table);
         }
-        loop {
-            if c.at_end() || ENDS.iter().any(|w| c.is_word(w)) {
-                return Some(out);
-            }
-            if c.eat_op(Op::Comma) {
-                break;
-            }
-            if c.is_op(Op::LParen) {
-                c.skip_group()?
-            } else {
-                c.next();
-            }
+        c.skip_until(|c| c.is_any(&ENDS) || c.is_op(Op::Comma))?;
+        if !c.eat_op(Op::Comma) {
+            return Some(out);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Detects point lookups by a whole unique key and bounds the size of the returned row.
 
 use super::{OneTable, equalities};
+use catalog::column_type::TypeParts;
 use catalog::definition::Column;
 use catalog::{SameName, Table};
 use sql::ident::name_of;
@@ -40,11 +41,7 @@ fn is_given(table: &Table, equal: &[(String, Token)], column: &str) -> bool {
 
 /// False for a string column compared with a number, which is converted in every row.
 fn uses_index(column: Option<&Column>, value: Token) -> bool {
-    let number = matches!(
-        value.kind,
-        TokenKind::Int | TokenKind::Decimal | TokenKind::Float
-    );
-    !(number && column.is_some_and(|c| !c.collation.is_empty()))
+    !(value.is_number() && column.is_some_and(|c| !c.collation.is_empty()))
 }
 
 /// The maximum size of a result row in bytes; `None` if it is unbounded or unknown.
@@ -67,12 +64,8 @@ fn row_bytes(table: &Table, list: &[Token], text: &[u8]) -> Option<usize> {
 }
 
 fn value_bytes(column: &Column) -> Option<usize> {
-    let (name, rest) = match column.data_type.split_once('(') {
-        Some((name, rest)) => (name, rest),
-        None => (column.data_type.as_str(), ""),
-    };
-    let length = || rest.split(')').next().and_then(|n| n.parse::<usize>().ok());
-    match name.split(' ').next().unwrap_or_default() {
+    let length = || TypeParts::of(column).first.map(|n| n as usize);
+    match column.base_type() {
         "char" | "varchar" => length().map(|n| n * CHARACTER_BYTES),
         "binary" | "varbinary" => length(),
         "tinytext" | "tinyblob" => Some(255 * CHARACTER_BYTES),

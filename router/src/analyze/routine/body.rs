@@ -5,6 +5,7 @@
 
 use crate::analyze::routine::declaration::{kind_of, list_items};
 use crate::analyze::stored_function::sets_own_variables;
+use crate::parse::tokens::INSERT_MODIFIERS;
 use catalog::SameName;
 use sql::cursor::Cursor;
 use sql::{LexMode, Op, Token, TokenKind};
@@ -13,15 +14,6 @@ use std::ops::Range;
 /// Keywords after which `name = value` is a comparison.
 const BEFORE_CONDITION: [&str; 9] = [
     "IF", "ELSEIF", "WHILE", "UNTIL", "WHEN", "AND", "OR", "NOT", "RETURN",
-];
-/// Keywords that can precede the INTO of an INSERT.
-const BEFORE_INTO_TABLE: [&str; 6] = [
-    "INSERT",
-    "REPLACE",
-    "IGNORE",
-    "LOW_PRIORITY",
-    "HIGH_PRIORITY",
-    "DELAYED",
 ];
 
 /// The outline of a body.
@@ -117,33 +109,24 @@ impl RoutineBody {
 
 /// True at the first keyword of a query or DML statement.
 pub(super) fn starts_statement(c: Cursor<'_>) -> bool {
-    let is_function = c.at(c.index + 1).is_op(Op::LParen);
-    let is = |words: &[&str]| words.iter().any(|word| c.is_word(word));
-    is(&["SELECT", "WITH", "UPDATE", "DELETE"]) || is(&["INSERT", "REPLACE"]) && !is_function
+    c.is_any(&["SELECT", "WITH", "UPDATE", "DELETE"])
+        || c.is_any(&["INSERT", "REPLACE"]) && !c.is_op_at(1, Op::LParen)
 }
 
 /// The index of the semicolon or closing parenthesis that ends the statement at `c`.
 pub(super) fn statement_end(mut c: Cursor<'_>) -> usize {
-    let mut depth = 0usize;
-    while let Some(token) = c.peek() {
-        match token.kind {
-            TokenKind::Op(Op::Semicolon) => break,
-            TokenKind::Op(Op::RParen) if depth == 0 => break,
-            TokenKind::Op(Op::RParen) => depth -= 1,
-            TokenKind::Op(Op::LParen) => depth += 1,
-            _ => {}
-        }
-        c.next();
-    }
+    c.skip_until(|c| c.is_op(Op::Semicolon) || c.is_op(Op::RParen));
     c.index
 }
 
 /// The token range of `INTO a, @b, r.c` if such a list of variables starts at `c`.
 pub(super) fn into_list(mut c: Cursor<'_>) -> Option<Range<usize>> {
     let start = c.index;
-    c.eat("INTO").then_some(())?;
-    let mut before = c.at(start.checked_sub(1)?);
-    before.eat_one(&BEFORE_INTO_TABLE).is_none().then_some(())?;
+    c.expect_word("INTO")?;
+    let before = c.at(start.checked_sub(1)?);
+    if before.is_any(&["INSERT", "REPLACE"]) || before.is_any(&INSERT_MODIFIERS) {
+        return None;
+    }
     while c.next().is_some() && (c.eat_op(Op::Comma) || c.eat_op(Op::Dot)) {}
     Some(start..c.index)
 }

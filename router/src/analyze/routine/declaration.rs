@@ -42,22 +42,15 @@ pub(super) struct Parameter {
 
 /// Returns the token ranges of the items in the parentheses at `c`, and the index after them.
 pub(super) fn list_items(mut c: Cursor<'_>) -> Option<(Vec<Range<usize>>, usize)> {
-    c.eat_op(Op::LParen).then_some(())?;
-    let (mut items, mut start) = (Vec::new(), c.index);
-    loop {
-        if c.is_op(Op::LParen) {
-            c.skip_group()?;
-            continue;
-        }
-        let (at, kind) = (c.index, c.next()?.kind);
-        if matches!(kind, TokenKind::Op(Op::Comma | Op::RParen)) {
-            items.extend((at > start).then_some(start..at));
-            start = c.index;
-        }
-        if kind == TokenKind::Op(Op::RParen) {
-            return Some((items, c.index));
-        }
-    }
+    c.expect_op(Op::LParen)?;
+    let mut items = c.list(|c| {
+        let start = c.index;
+        c.skip_item()?;
+        Some(start..c.index)
+    })?;
+    c.expect_op(Op::RParen)?;
+    items.retain(|item| !item.is_empty());
+    Some((items, c.index))
 }
 
 /// Parses the parameters, and returns them with the index of the token that follows their list.

@@ -190,9 +190,7 @@ impl RoutineScope<'_> {
             }
             c.next();
         }
-        let database = insert.table.database.as_deref().or(self.ctx.database);
-        let Some(table) = database.and_then(|d| self.ctx.catalog.table(d, &insert.table.name))
-        else {
+        let Some(table) = self.ctx.table(&insert.table) else {
             return Ok(out);
         };
         let needs_proxy = table.auto_increment.is_some() || table.indexed_keys().next().is_some();
@@ -287,30 +285,17 @@ fn key_parameters(
 
 /// The items of a query that is one SELECT whose rows have exactly these values.
 fn select_list(mut c: Cursor<'_>) -> Option<Vec<Range<usize>>> {
-    c.eat("SELECT").then_some(())?;
+    c.expect_word("SELECT")?;
     c.eat("DISTINCT");
-    let (mut items, mut start, mut end) = (Vec::new(), c.index, None);
-    while c.peek().is_some() {
-        let has_more_rows = ["UNION", "EXCEPT", "INTERSECT", "ROLLUP"]
-            .iter()
-            .any(|w| c.is_word(w));
-        let next = c.at(c.index + 1);
-        let is_star = c.is_op(Op::Star) && (next.is_op(Op::Comma) || next.is_word("FROM"));
-        (!has_more_rows && !is_star).then_some(())?;
-        if c.is_word("FROM") {
-            end.get_or_insert(c.index);
-        } else if c.is_op(Op::Comma) && end.is_none() {
-            items.push(start..c.index);
-            start = c.index + 1;
-        }
-        if c.is_op(Op::LParen) {
-            c.skip_group()?;
-        } else {
-            c.next();
-        }
-    }
-    items.push(start..end.unwrap_or(c.index));
-    Some(items)
+    let has_more_rows = |c: &Cursor<'_>| c.is_any(&["UNION", "EXCEPT", "INTERSECT", "ROLLUP"]);
+    let items = c.list(|c| {
+        let start = c.index;
+        c.skip_until(|c| c.is_op(Op::Comma) || c.is_word("FROM") || has_more_rows(c))?;
+        let is_wildcard = c.at(c.index - 1).is_op(Op::Star);
+        (!is_wildcard).then_some(start..c.index)
+    })?;
+    c.skip_until(has_more_rows)?;
+    c.at_end().then_some(items)
 }
 
 /// Refuses an assignment that would move a row, or need a check on other shards.

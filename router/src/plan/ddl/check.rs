@@ -7,11 +7,12 @@ use crate::parse::statement_flags::{StatementFlags, uses_sequences};
 use crate::parse::tokens::{is_any_word, is_word};
 use catalog::{Catalog, Placement, ShardId, Table};
 use errors::{DdlError, PostgresError};
+use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
 fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> bool) -> bool {
-    let is = |n: usize, op| tokens.get(n).map(|t: &Token| t.kind) == Some(TokenKind::Op(op));
+    let is = |n: usize, op| is_op_at(tokens, n, op);
     let named = |t: &Token| match t.kind {
         TokenKind::Word => wanted(effects(&text[t.range()], false)),
         _ => name_of(text, *t).is_some_and(|n| wanted(effects(n.as_bytes(), true))),
@@ -50,7 +51,7 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
         return Err(DdlError::VariableDefault { variable }.into());
     }
     for (i, t) in tokens.iter().enumerate() {
-        let empty = tokens.get(i + 2).map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
+        let empty = is_op_at(tokens, i + 2, Op::RParen);
         let is_session_value =
             calls((text, tokens), i, |e| e.session) && empty || is_word(text, *t, b"CURRENT_USER");
         let function = || String::from_utf8_lossy(&text[t.range()]).to_ascii_uppercase();

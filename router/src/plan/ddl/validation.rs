@@ -33,20 +33,11 @@ fn skip_unsupported_clause(c: &mut Cursor<'_>) -> Option<&'static str> {
             c.eat_one(&["NONE", "SHARED", "EXCLUSIVE"])?;
             return Some("LOCK = DEFAULT");
         }
-        "DROP"
-            if ["FOREIGN", "CONSTRAINT", "CHECK"]
-                .iter()
-                .any(|w| c.is_word(w)) => {}
+        "DROP" if c.is_any(&["FOREIGN", "CONSTRAINT", "CHECK"]) => {}
         "ADD" if (0..3).any(|n| c.is_word_at(n, "FOREIGN")) => {}
         _ => return None,
     }
-    while !c.at_end() && !c.is_op(Op::Comma) {
-        if c.is_op(Op::LParen) {
-            c.skip_group()?;
-        } else {
-            c.next()?;
-        }
-    }
+    c.skip_item()?;
     Some("FORCE")
 }
 

@@ -37,8 +37,7 @@ impl Planner<'_> {
     }
 
     fn insert_through(self, view: &UpdatableView, insert: &Insert) -> Result<Plan, Refusal> {
-        let database = insert.table.database.as_deref().or(self.ctx.database);
-        let target = database.and_then(|d| self.ctx.catalog.table(d, &insert.table.name));
+        let target = self.ctx.table(&insert.table);
         if target.is_none_or(|t| t.id != view.view.id) {
             return Err(refusal(&view.view, USES_OTHERS));
         }
@@ -83,13 +82,9 @@ pub(crate) fn changed_through(
 ) -> Result<Option<UpdatableView>, Refusal> {
     let (ctx, named) = (planner.ctx, &planner.names.tables);
     let is_it = |t: &&Arc<Table>| is_cross_shard_view(ctx.catalog, t);
-    let is_known = |name: &sql::ObjectName| {
-        let database = name.database.as_deref().or(ctx.database);
-        database.is_some_and(|d| ctx.catalog.table(d, &name.name).is_some())
-    };
     let view = match statement {
         // A temporary table is not among the referenced catalog tables.
-        Statement::Insert(Some(insert)) if !is_known(&insert.table) => None,
+        Statement::Insert(Some(insert)) if ctx.table(&insert.table).is_none() => None,
         // The target is named first; other tables are only read.
         Statement::Insert(_) | Statement::Load(_) => named.first().filter(is_it).cloned(),
         Statement::Update | Statement::Delete if named.iter().any(|t| is_it(&t)) => {

@@ -5,7 +5,7 @@ use catalog::definition::Column;
 use catalog::global_index::ValueClass;
 use catalog::{KeyType, TextRule};
 use sql::ident::quote_name;
-use std::fmt::Write;
+use sql::literal::hex;
 
 /// A value as a server stores it: the bytes of a binary string, otherwise its text in UTF-8 and UTC.
 pub type StoredValue = Vec<u8>;
@@ -131,12 +131,5 @@ fn literal_type(column: &Column) -> Option<KeyType> {
 }
 
 pub(super) fn hex_literal(charset: &str, bytes: &[u8]) -> String {
-    let mut out = String::with_capacity(charset.len() + 2 * bytes.len() + 4);
-    out.push_str(charset);
-    out.push_str(" X'");
-    for byte in bytes {
-        let _ = write!(out, "{byte:02x}");
-    }
-    out.push('\'');
-    out
+    format!("{charset} X'{}'", hex(bytes))
 }

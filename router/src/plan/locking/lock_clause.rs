@@ -3,7 +3,7 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockId;
-use crate::parse::tokens::is_any_word_at;
+use crate::parse::tokens::{is_any_word_at, outward};
 use crate::plan::Planner;
 use sql::ident::name_of;
 use sql::splice::excerpt;
@@ -127,22 +127,13 @@ impl Planner<'_> {
     /// The SELECT block that a clause belongs to. `None` if the same parentheses contain a set operation,
     /// because servers disagree on the meaning of a clause after UNION.
     fn locked_by(self, a: &Analysis<'_>, clause: u32) -> Option<BlockId> {
-        let (mut depth, mut select) = (0u32, None);
-        for at in (0..clause).rev() {
-            if self.is_op_at(at, Op::RParen) {
-                depth += 1;
-            } else if self.is_op_at(at, Op::LParen) {
-                let Some(outer) = depth.checked_sub(1) else {
-                    break;
-                };
-                depth = outer;
-            } else if depth == 0 && self.is_word_at(at, &["UNION", "EXCEPT", "INTERSECT"]) {
-                return None;
-            } else if depth == 0 && self.is_word_at(at, &["SELECT"]) {
-                select = Some(at);
-            }
+        let before = outward(self.tokens, clause as usize).map(|at| at as u32);
+        let own = Vec::from_iter(before.take_while(|at| !self.is_op_at(*at, Op::LParen)));
+        let first = |words: &[&str]| own.iter().rfind(|at| self.is_word_at(**at, words));
+        if first(&["UNION", "EXCEPT", "INTERSECT"]).is_some() {
+            return None;
         }
-        let select = select?;
+        let select = *first(&["SELECT"])?;
         let mut starts = a.blocks.iter().map(|b| b.tokens().map(|t| t.start));
         starts.position(|start| start == Some(select))
     }

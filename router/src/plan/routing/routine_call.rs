@@ -12,7 +12,6 @@ use crate::plan::{KeyedTable, Plan, Planner, QueryPlan, Target};
 use catalog::routine::RoutineId;
 use catalog::{SameName, TableName, Unroutable};
 use errors::ReadError;
-use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use sql::decode_call::{DecodeCall, DecodeCallSite};
 use sql::set::{Set, SetTarget};
@@ -200,7 +199,7 @@ impl Planner<'_> {
 
     /// True for a call in the select list of a query on one table that passes the table's sharding key.
     fn passes_own_key(self, call: &RoutineCall, key: &RoutineKey, tables: &[KeyedTable]) -> bool {
-        let c = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let c = self.cursor();
         let places = |word| (0..self.tokens.len()).filter(move |at| c.is_word_at(*at, word));
         let is_selected = places("SELECT").count() == 1 && places("FROM").all(|at| call.at < at);
         let ([only], true) = (tables, is_selected && self.names.tables.len() == 1) else {
@@ -259,7 +258,7 @@ impl Planner<'_> {
 
     /// Classifies the argument of `len` tokens that starts at token `at`.
     fn argument_value(self, at: usize, len: usize) -> Option<ArgumentValue> {
-        let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode).at(at);
+        let mut c = self.cursor().at(at);
         let before = self.tokens[..at]
             .iter()
             .filter(|t| t.kind == TokenKind::Param);

@@ -39,7 +39,7 @@ impl Planner<'_> {
     fn shard_of_sequence(self, tokens: &[Token]) -> Option<ShardId> {
         let mut c = Cursor::new(self.text, tokens, self.ctx.mode);
         let is_known = c.eat_all(&["NEXT", "VALUE", "FOR"])
-            || c.eat_one(&["NEXTVAL", "SETVAL"]).is_some() && c.eat_op(Op::LParen);
+            || c.eat_any(&["NEXTVAL", "SETVAL"]) && c.eat_op(Op::LParen);
         let sequence = is_known.then(|| c.object_name())??;
         let database = sequence.database.as_deref().or(self.ctx.database)?;
         self.ctx.catalog.default_shard(Some(database))

@@ -37,6 +37,7 @@ use fetch::TableUses;
 use full_text::FullTextPredicates;
 use leading_table::LeadingPlan;
 use reopen::avoid_reopen;
+use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Lexed, Op, TokenKind};
 use std::sync::Arc;
@@ -476,7 +477,7 @@ impl Planner<'_> {
     }
 
     fn names_system_schema(self) -> bool {
-        let dot = |i: usize| self.tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
+        let dot = |i: usize| is_op_at(self.tokens, i, Op::Dot);
         let names = self.tokens.iter().enumerate().filter(|(i, _)| dot(i + 1));
         let mut names = names.filter_map(|(_, t)| name_of(self.text, *t));
         names.any(|name| is_system_schema(&name))

@@ -13,7 +13,6 @@ use crate::plan::{Access, ListPlan, Plan, Planner, QueryPlan, Target, no_shards}
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, Placement, ShardId};
 use errors::{ClientError, ReadError, SettingError};
-use sql::cursor::Cursor;
 use sql::ident::name_of;
 use sql::show::Show;
 use sql::{Op, TokenKind};
@@ -52,7 +51,7 @@ impl Planner<'_> {
                     .as_deref()
                     .filter(|_| !self.second_word_is(b"OPEN"));
                 listed.map_or(Ok(()), |d| self.check_database(d, None))?;
-                let mut start = Cursor::new(self.text, self.tokens, self.ctx.mode);
+                let mut start = self.cursor();
                 if self.ctx.flavor.mariadb && start.eat_all(&["SHOW", "CREATE", "TRIGGER"]) {
                     let shard = self.ctx.catalog.default_shard(listed.or(self.ctx.database));
                     shard.map(Plan::Trigger).ok_or_else(no_shards)
@@ -81,7 +80,7 @@ impl Planner<'_> {
 
     /// True for SHOW SESSION VARIABLES whose condition needs no other session state.
     fn shows_session_variables(self) -> bool {
-        let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let mut c = self.cursor();
         c.next();
         c.eat_one(&["SESSION", "LOCAL"]);
         let t = self.flags;
@@ -212,7 +211,7 @@ impl Planner<'_> {
         let of_tables = of_tables.iter().any(|word| self.second_word_is(word));
         let unfilled = unfilled(catalog).filter(|t| of_tables && Some(&*t.database) == database);
         let unfilled = Vec::from_iter(unfilled.map(|t| t.table.clone()));
-        let start = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let start = self.cursor();
         let of_triggers = is_listing(start);
         // SHOW OPEN TABLES lists all databases by default.
         let listed = database.filter(|_| !self.second_word_is(b"OPEN"));

@@ -1,11 +1,12 @@
 //! Column pruning: finds the columns of gathered tables that a statement may use, and the indexes worth
 //! creating. Building an index takes longer than copying the rows.
 
-use crate::parse::tokens::is_any_word;
+use crate::parse::tokens::{is_any_word, is_any_word_at};
 use crate::plan::Planner;
-use sql::ident::name_of;
+use sql::cursor::is_op_at;
+use sql::ident::{is_one_of, name_of};
 use sql::outline::SELECT_MODIFIERS;
-use sql::{Op, Token, TokenKind, budget};
+use sql::{Op, TokenKind};
 use std::collections::BTreeSet;
 
 /// Keywords, besides the SELECT modifiers, after which `*` expands to columns.
@@ -51,10 +52,7 @@ impl Planner<'_> {
             let Some(name) = name_of(self.text, *t) else {
                 continue;
             };
-            if ["natural", "table"]
-                .iter()
-                .any(|w| name.eq_ignore_ascii_case(w))
-            {
+            if is_one_of(&name, &["natural", "table"]) {
                 return None;
             }
             let name = name.to_lowercase();
@@ -66,33 +64,23 @@ impl Planner<'_> {
         Some(out)
     }
 
-    fn token(self, at: Option<usize>) -> Option<Token> {
-        budget::spend(1);
-        self.tokens.get(at?).copied()
-    }
-
     /// True if the `*` at token `at` expands to columns. False for `COUNT(*)`, multiplication and `EXISTS
     /// (SELECT *)`.
     fn means_columns(self, at: usize) -> bool {
-        let Some(before) = self.token(at.checked_sub(1)) else {
+        let Some(before) = at.checked_sub(1) else {
             return true;
         };
-        match before.kind {
-            TokenKind::Op(Op::LParen) => {
-                self.token(Some(at + 1)).map(|t| t.kind) != Some(TokenKind::Op(Op::RParen))
-            }
-            TokenKind::Op(Op::RParen) | TokenKind::QuotedName => false,
+        let is = |i: usize, words: &[&str]| is_any_word_at(self.text, self.tokens, i, words);
+        match self.tokens[before].kind {
+            TokenKind::Op(Op::LParen) => !is_op_at(self.tokens, at + 1, Op::RParen),
+            TokenKind::Op(Op::RParen) => false,
             TokenKind::Op(_) | TokenKind::Hint => true,
-            TokenKind::Word => {
-                let exists = self.token(at.checked_sub(3));
-                let is_asked = is_any_word(self.text, before, &["SELECT"])
-                    && self.token(at.checked_sub(2)).map(|t| t.kind)
-                        == Some(TokenKind::Op(Op::LParen))
-                    && exists.is_some_and(|t| is_any_word(self.text, t, &["EXISTS"]));
-                let is_before = |words: &[&str]| is_any_word(self.text, before, words);
-                (is_before(&BEFORE_COLUMNS) || is_before(&SELECT_MODIFIERS)) && !is_asked
+            _ => {
+                let is_under_exists = is(before, &["SELECT"])
+                    && is_op_at(self.tokens, at.wrapping_sub(2), Op::LParen)
+                    && is(at.wrapping_sub(3), &["EXISTS"]);
+                (is(before, &BEFORE_COLUMNS) || is(before, &SELECT_MODIFIERS)) && !is_under_exists
             }
-            _ => false,
         }
     }
 
@@ -100,25 +88,21 @@ impl Planner<'_> {
     fn is_counted_or_sorted(self, at: usize) -> bool {
         // Move back to the start of the qualified name.
         let mut first = at;
-        while let Some(dot) = self.token(first.checked_sub(1))
-            && dot.kind == TokenKind::Op(Op::Dot)
-            && first >= 2
-        {
+        while first >= 2 && self.cursor().is_op_at(first - 1, Op::Dot) {
             first -= 2;
         }
         let is_sum = |op| matches!(op, Op::Plus | Op::Minus | Op::Star | Op::Slash);
-        let ends = match self.token(Some(at + 1)).map(|t| t.kind) {
+        let ends = match self.tokens.get(at + 1).map(|t| t.kind) {
             None | Some(TokenKind::Op(Op::RParen | Op::Comma)) => true,
             Some(TokenKind::Op(op)) => is_sum(op),
             Some(_) => false,
         };
-        let Some(before) = self.token(first.checked_sub(1)) else {
+        let Some(&before) = self.tokens[..first].last() else {
             return false;
         };
         let begins = match before.kind {
             TokenKind::Op(Op::LParen) => {
-                let function = self.token(first.checked_sub(2));
-                function.is_some_and(|f| is_any_word(self.text, f, &AGGREGATES))
+                is_any_word_at(self.text, self.tokens, first.wrapping_sub(2), &AGGREGATES)
             }
             TokenKind::Op(op) => is_sum(op),
             TokenKind::Word => is_any_word(self.text, before, &["BY", "DISTINCT"]),

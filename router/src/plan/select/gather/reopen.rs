@@ -9,6 +9,7 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::instance::TableInstance;
 use crate::parse::trailing_clauses;
 use catalog::TableName;
+use sql::cursor::is_op_at;
 use sql::ident::{name_of, quote_name, quote_qualified, spelling_of};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind, TokenRange};
@@ -68,7 +69,7 @@ pub fn avoid_reopen(
 /// True if the tokens alone show that no table is read twice.
 fn is_named_once(text: &[u8], tokens: &[Token], tables: &[TableName]) -> bool {
     let names = |i: usize| tokens.get(i).and_then(|t| name_of(text, *t));
-    let is_dot = |i: usize| tokens.get(i).map(|t| t.kind) == Some(TokenKind::Op(Op::Dot));
+    let is_dot = |i: usize| is_op_at(tokens, i, Op::Dot);
     let (mut seen, mut again) = (vec![false; tables.len()], false);
     for i in 0..tokens.len() {
         let Some(name) = names(i).filter(|_| !is_dot(i + 1)) else {
