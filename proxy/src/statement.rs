@@ -19,6 +19,7 @@ use crate::exec::{Run, set};
 use crate::session::{ExecResult, Session};
 use crate::{ddl, show};
 use router::{Local, Plan};
+use sql::show::LocalShow;
 
 /// Checks privileges and traffic rules, then executes a planned statement.
 pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
@@ -97,36 +98,42 @@ async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
         }
         Local::Resolve(resolve) => resolve_transaction::run(s, resolve, run).await,
         Local::ExplainShard(at) => show::explain_shard::run(s, *at, run).await,
-        Local::ShowEmpty(listing) => Ok(show::empty_listing::run(s, *listing, run)),
-        Local::ShowInstances => Ok(show::send_result(s, &show::instances::rows(s), run)),
-        Local::ShowShards => Ok(show::send_result(s, &show::shards::rows(s), run)),
-        Local::ShowShardedTables => {
+        Local::GetDiagnostics(request) => get_diagnostics::run(s, request, run).await,
+        Local::Show(listing) => run_show(s, listing, run).await,
+    }
+}
+
+async fn run_show(s: &mut Session, listing: &LocalShow, run: Run<'_>) -> ExecResult {
+    match listing {
+        LocalShow::Empty(listing) => Ok(show::empty_listing::run(s, *listing, run)),
+        LocalShow::Instances => Ok(show::send_result(s, &show::instances::rows(s), run)),
+        LocalShow::Shards => Ok(show::send_result(s, &show::shards::rows(s), run)),
+        LocalShow::ShardedTables => {
             let set = show::sharded_tables::rows(s, run.catalog)?;
             Ok(show::send_result(s, &set, run))
         }
-        Local::ShowGlobalIndexes(of) => show::global_indexes::run(s, of.as_deref(), run),
-        Local::ShowProxySessions => show::proxy_sessions::run(s, run).await,
-        Local::ShowProcessList { full } => show::processlist::run(s, *full, run).await,
-        Local::ShowStatus { global, condition } => {
+        LocalShow::GlobalIndexes(of) => show::global_indexes::run(s, of.as_deref(), run),
+        LocalShow::ProxySessions => show::proxy_sessions::run(s, run).await,
+        LocalShow::ProcessList { full } => show::processlist::run(s, *full, run).await,
+        LocalShow::Status { global, condition } => {
             show::server_status::run(s, *global, *condition, run).await
         }
-        Local::ShowProxyStatus => Ok(show::send_result(s, &show::proxy_status::rows(s), run)),
-        Local::ShowUnsupported => Ok(show::send_result(s, &show::unsupported::rows(), run)),
-        Local::ShowTransactionStatus(gid) => show::transactions::status(s, gid, run).await,
-        Local::ShowGlobalTransactions => show::transactions::all(s, run).await,
-        Local::ShowReshardJobs => {
+        LocalShow::ProxyStatus => Ok(show::send_result(s, &show::proxy_status::rows(s), run)),
+        LocalShow::Unsupported => Ok(show::send_result(s, &show::unsupported::rows(), run)),
+        LocalShow::TransactionStatus(gid) => show::transactions::status(s, gid, run).await,
+        LocalShow::GlobalTransactions => show::transactions::all(s, run).await,
+        LocalShow::ReshardJobs => {
             let rows = show::reshard_jobs::rows(s).await?;
             Ok(show::send_result(s, &rows, run))
         }
-        Local::ShowDdlJobs => Ok(show::send_result(
+        LocalShow::DdlJobs => Ok(show::send_result(
             s,
             &show::ddl_jobs::rows(run.catalog),
             run,
         )),
-        Local::ShowGrants { of, using } => show::grants::run(s, of, using, run),
-        Local::ShowCreateUser(of) => show::grants::create_user(s, of, run),
-        Local::ShowOfShard { what, shard } => show::from_shard::run(s, what, shard, run).await,
-        Local::GetDiagnostics(request) => get_diagnostics::run(s, request, run).await,
-        Local::ShowDiagnostics(request) => show::diagnostics::run(s, *request, run).await,
+        LocalShow::Grants { of, using } => show::grants::run(s, of, using, run),
+        LocalShow::CreateUser(of) => show::grants::create_user(s, of, run),
+        LocalShow::FromShard { what, shard } => show::from_shard::run(s, what, shard, run).await,
+        LocalShow::Diagnostics(request) => show::diagnostics::run(s, *request, run).await,
     }
 }

@@ -30,7 +30,6 @@ pub mod leading_table;
 pub mod limit_pushdown;
 mod mixed_types;
 mod name_resolution;
-pub mod outline_text;
 pub mod predicate_pushdown;
 pub mod privileges;
 pub mod read_dependencies;
@@ -53,7 +52,7 @@ mod windows;
 
 use self::context::PlanContext;
 use crate::Refusal;
-use crate::analyze::block::{Block, Body, Query, QueryId, QueryPosition};
+use crate::analyze::block::{AnalyzedExpr, Block, Body, Query, QueryId, QueryPosition};
 use crate::analyze::builder::Builder;
 use crate::analyze::calls::Call;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
@@ -65,12 +64,13 @@ use sql::lexer::Token;
 use sql::outline::Outline;
 use sql::parse::{ParseHazard, Parsed};
 use sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, ObjectName, SetExpr, Statement, TableObject, Visit, Visitor,
+    Distinct, Expr, GroupByExpr, SetExpr, Statement, TableObject, visit_expressions,
+    visit_relations,
 };
 use std::ops::ControlFlow;
 
 /// The result of analyzing one statement.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Analysis<'a> {
     /// The tokens that were parsed.
     pub tokens: &'a [Token],
@@ -115,29 +115,13 @@ impl<'a> Analysis<'a> {
         tokens: &'a [Token],
         parsed: &'a Parsed,
     ) -> Self {
-        let mut builder = Builder::new(
-            ctx,
-            (text, tokens),
-            Outline::new(text, tokens),
-            Self {
-                tokens,
-                outline: None,
-                queries: Vec::new(),
-                blocks: Vec::new(),
-                instances: Vec::new(),
-                calls: Vec::new(),
-                constraints: KeyConstraints::default(),
-                doubt: parsed.hazard,
-                system: false,
-                is_understood: true,
-                has_unknown_syntax: false,
-                refusal: None,
-                obstacle: None,
-                needs_gather: false,
-                shard_local: None,
-                broadcast: Vec::new(),
-            },
-        );
+        let empty = Self {
+            tokens,
+            doubt: parsed.hazard,
+            is_understood: true,
+            ..Self::default()
+        };
+        let mut builder = Builder::new(ctx, text, empty);
         builder.statement(&parsed.ast);
         builder.check_complete(&parsed.ast);
         let mut out = builder.out;
@@ -174,6 +158,34 @@ impl<'a> Analysis<'a> {
             Body::Block(b) => self.blocks.get(b),
             _ => None,
         }
+    }
+
+    /// The queries that enclose a block, innermost first.
+    pub(crate) fn enclosing_queries(&self, block: &Block<'_>) -> impl Iterator<Item = QueryId> {
+        std::iter::successors(block.query, |q| match self.queries[*q].position {
+            QueryPosition::Statement => None,
+            QueryPosition::With(parent) | QueryPosition::Operand(parent) => Some(parent),
+            QueryPosition::From(i) => self.blocks[self.instances[i].block].query,
+            QueryPosition::Expression(block) => self.blocks[block?].query,
+        })
+    }
+
+    /// True for a block at any depth in a derived table or CTE.
+    pub(crate) fn is_in_derived_table(&self, block: &Block<'_>) -> bool {
+        self.enclosing_queries(block)
+            .map(|q| self.queries[q].position)
+            .any(|p| matches!(p, QueryPosition::From(_) | QueryPosition::With(_)))
+    }
+
+    /// The calls of an expression, outside its subqueries.
+    pub(crate) fn calls_of(&self, expression: &AnalyzedExpr<'_>) -> impl Iterator<Item = &Call> {
+        expression.calls.iter().map(|c| &self.calls[*c])
+    }
+
+    /// The references to a catalog table.
+    pub(crate) fn instances_of(&self, table: TableId) -> Vec<TableInstanceId> {
+        let is_use = |i: &usize| self.instances[*i].table().is_some_and(|t| t.id == table);
+        (0..self.instances.len()).filter(is_use).collect()
     }
 
     /// Records why the shards cannot execute the statement independently. The first reason is retained.
@@ -228,27 +240,15 @@ impl<'a> Analysis<'a> {
     /// The name of a random function such as RAND() in a derived table or CTE, whose rows must be the same
     /// throughout the statement.
     fn random_in_derived_table(&self) -> Option<String> {
-        let is_in_table = |b: &Block<'_>| {
-            let mut query = b.query;
-            while let Some(q) = query {
-                query = match self.queries[q].position {
-                    QueryPosition::From(_) | QueryPosition::With(_) => return true,
-                    QueryPosition::Operand(parent) => Some(parent),
-                    QueryPosition::Expression(Some(b)) => self.blocks[b].query,
-                    QueryPosition::Expression(None) | QueryPosition::Statement => None,
-                };
-            }
-            false
-        };
         let is_random = |c: &&Call| c.function.is_some_and(|f| f.effects.random);
         if !self.calls.iter().any(|c| is_random(&c)) {
             return None;
         }
-        let blocks = self.blocks.iter().filter(|b| is_in_table(b));
+        let blocks = self.blocks.iter().filter(|b| self.is_in_derived_table(b));
         let tails = blocks.clone().filter_map(|b| b.query);
         let tails = tails.flat_map(|q| self.queries[q].expressions());
         let expressions = blocks.flat_map(|b| b.expressions()).chain(tails);
-        let mut calls = expressions.flat_map(|p| &p.calls).map(|c| &self.calls[*c]);
+        let mut calls = expressions.flat_map(|p| self.calls_of(p));
         calls.find(is_random).map(|c| c.name.clone())
     }
 }
@@ -278,34 +278,21 @@ impl<'a> Builder<'a> {
 
     /// Verifies that the analysis visited every table reference and function call of the AST.
     fn check_complete(&mut self, ast: &Statement) {
-        let mut counts = NodeCounts::default();
-        let _ = Visit::visit(ast, &mut counts);
-        if counts.relations != self.relations_seen {
+        let mut relations = 0;
+        let _ = visit_relations(ast, |_| {
+            relations += 1;
+            ControlFlow::<()>::Continue(())
+        });
+        if relations != self.relations_seen {
             self.out.is_understood = false;
             self.refuse(ReadError::UnresolvedTables.into());
         }
-        self.out.has_unknown_syntax |= counts.functions != self.functions_seen;
-    }
-}
-
-/// The number of table references and function calls in the AST, counted by the parser's own visitor.
-#[derive(Default)]
-struct NodeCounts {
-    relations: usize,
-    functions: usize,
-}
-
-impl Visitor for NodeCounts {
-    type Break = ();
-
-    fn pre_visit_relation(&mut self, _: &ObjectName) -> ControlFlow<()> {
-        self.relations += 1;
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_expr(&mut self, e: &Expr) -> ControlFlow<()> {
-        self.functions += usize::from(matches!(e, Expr::Function(_)));
-        ControlFlow::Continue(())
+        let mut functions = 0;
+        let _ = visit_expressions(ast, |e| {
+            functions += usize::from(matches!(e, Expr::Function(_)));
+            ControlFlow::<()>::Continue(())
+        });
+        self.out.has_unknown_syntax |= functions != self.functions_seen;
     }
 }
 

@@ -32,7 +32,9 @@ use crate::parse::tokens::{is_any_word, is_word};
 use catalog::definition::ROW_ID;
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{SameName, ShardId, Table, TableName};
-use errors::{ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError};
+use errors::{
+    AdminError, ErrorClass, NameError, PrepareError, ReadError, SettingError, SqlError, WriteError,
+};
 use smallvec::SmallVec;
 use sql::budget::{self, BudgetExceeded};
 use sql::user_variable::user_variable_name;
@@ -440,12 +442,12 @@ impl<'a> Planner<'a> {
         if *statement == Statement::Query {
             let accounts = account_tables::find(self.ctx.database, self.text, self.tokens);
             if !accounts.is_empty() {
-                return Ok(utility::local::account_tables(accounts));
+                return Ok(utility::local::plan(Local::AccountTables(accounts)));
             }
             let scope = (self.ctx.catalog, self.ctx.in_virtual_database);
             let known = virtual_tables::find(scope, self.text, self.tokens);
             if !known.is_empty() {
-                return Ok(utility::local::virtual_tables(known));
+                return Ok(utility::local::plan(Local::VirtualTables(known)));
             }
             let of_server = server_tables::find(self.ctx.database, self.text, self.tokens);
             if !of_server.is_empty() {
@@ -483,7 +485,10 @@ impl<'a> Planner<'a> {
             Statement::LockTables => self.lock_tables(statement),
             Statement::Handler => self.rows(statement).map(|p| pinned(p, Pin::Handler)),
             Statement::Show(show) => self.show(show),
-            Statement::ServerAdmin(what) => Err(utility::server_admin::administration(what)),
+            Statement::ServerAdmin(what) => {
+                let what = what.to_string();
+                Err(AdminError::ServerAdministration { what }.into())
+            }
             Statement::Ddl(ddl) => Ok(Plan::Ddl(Box::new(self.ddl(ddl)?))),
             Statement::Set(set) => self.set(set),
             Statement::Empty if is_blank(self.text) => Err(SqlError::EmptyQuery.into()),
@@ -539,7 +544,7 @@ impl<'a> Planner<'a> {
     /// Plans LOCK TABLES: each shard locks the tables that it has.
     fn lock_tables(self, statement: &Statement) -> Result<Plan, Refusal> {
         match sql::lock_tables::parse(self.cursor()) {
-            Some(lock) => Ok(utility::local::lock_tables(lock)),
+            Some(lock) => Ok(utility::local::plan(Local::LockTables(lock))),
             // Let a server report the syntax error.
             None => self.rows(statement).map(|p| pinned(p, Pin::LockedTables)),
         }

@@ -3,14 +3,15 @@
 //! `UPDATE_GOLDEN=1 cargo test -p shardwright-router` regenerates the expected plans.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod outline_text;
 mod sql_page;
 
 use catalog::definition::Column;
 use catalog::function::{BoundLiteral, ListPartition, RangePartition};
 use catalog::*;
+use outline_text::outline_text;
 use router::analyze::Analysis;
 use router::analyze::block::BlockKind;
-use router::analyze::outline_text::outline_text;
 use router::bind::args::ParamRef;
 use router::bind::explain::explain;
 use router::{Args, PlanContext, PlannedStatement, RouteContext, SessionFacts};

@@ -9,6 +9,28 @@ use crate::{Op, TokenKind};
 /// A SHOW statement, classified by where its result comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Show {
+    /// The proxy supplies the rows.
+    Local(LocalShow),
+    /// Metadata of one table: columns, indexes or its CREATE statement.
+    Table {
+        /// The table, qualified with the database of a FROM db clause if there is one.
+        table: crate::ObjectName,
+    },
+    /// SHOW DATABASES, SHOW SCHEMAS.
+    Databases,
+    /// Metadata of one database, such as its tables (`None` for the current database).
+    Database(Option<String>),
+    /// SHOW CREATE PROCEDURE, FUNCTION or PACKAGE, with the routine's database (`None` for the current one).
+    Routine(Option<String>),
+    /// A statement for which every shard returns the same result (variables, collations, engines, ...).
+    AnyShard,
+    /// The state of a single server. Refused, because one shard's result would be misleading.
+    ServerState(&'static str),
+}
+
+/// A SHOW statement that the proxy serves itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LocalShow {
     /// SHOW SHARDS
     Shards,
     /// SHOW INSTANCES
@@ -38,13 +60,6 @@ pub enum Show {
     },
     /// SHOW WARNINGS, SHOW ERRORS or their COUNT(*) forms, which report on the last statement.
     Diagnostics(Diagnostics),
-    /// Metadata of one table: columns, indexes or its CREATE statement.
-    Table {
-        /// The table, qualified with the database of a FROM db clause if there is one.
-        table: crate::ObjectName,
-    },
-    /// SHOW DATABASES, SHOW SCHEMAS.
-    Databases,
     /// `SHOW GRANTS [FOR user]`.
     Grants {
         /// The user named after FOR, or else the session's user.
@@ -61,14 +76,6 @@ pub enum Show {
         /// Token index of LIKE or WHERE.
         condition: usize,
     },
-    /// Metadata of one database, such as its tables (`None` for the current database).
-    Database(Option<String>),
-    /// SHOW CREATE PROCEDURE, FUNCTION or PACKAGE, with the routine's database (`None` for the current one).
-    Routine(Option<String>),
-    /// A statement for which every shard returns the same result (variables, collations, engines, ...).
-    AnyShard,
-    /// The state of a single server. Refused, because one shard's result would be misleading.
-    ServerState(&'static str),
     /// Replication state or profiles, which the cluster as a whole does not have. The result is empty.
     Empty(EmptyListing),
     /// The state of the server named by a trailing `FROM SHARD name`.
@@ -116,7 +123,7 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
     if at.eat("SHOW")
         && let Some(show) = local(&mut at)
     {
-        return Some(show.and_then(|show| expect_end(at, show)));
+        return Some(show.and_then(|show| expect_end(at, Show::Local(show))));
     }
     let mut at = c;
     let show = forwarded(&mut at)?;
@@ -132,23 +139,23 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
 }
 
 /// Parses the SHOW statements that the proxy serves itself and that take no condition.
-fn local(c: &mut Cursor<'_>) -> Option<Result<Show, ClauseError>> {
+fn local(c: &mut Cursor<'_>) -> Option<Result<LocalShow, ClauseError>> {
     let full = c.eat_all(&["FULL", "PROCESSLIST"]);
     if full || c.eat("PROCESSLIST") {
-        return Some(Ok(Show::ProcessList { full }));
+        return Some(Ok(LocalShow::ProcessList { full }));
     }
     if c.eat_all(&["GLOBAL", "INDEXES"]) {
         if !c.eat_any(&["FROM", "IN"]) {
-            return Some(Ok(Show::GlobalIndexes(None)));
+            return Some(Ok(LocalShow::GlobalIndexes(None)));
         }
-        let show = c.name().map(|name| Show::GlobalIndexes(Some(name)));
+        let show = c.name().map(|name| LocalShow::GlobalIndexes(Some(name)));
         return Some(expect_some(show, c, "a database name"));
     }
     if c.eat("GRANTS") {
         return Some(grants(c));
     }
     match diagnostics(c) {
-        Some(kind) => Some(kind.map(Show::Diagnostics)),
+        Some(kind) => Some(kind.map(LocalShow::Diagnostics)),
         None => shardwright_show(c).map(Ok),
     }
 }
@@ -160,14 +167,9 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
         return (c.at_end() || c.rest().len() == 1).then_some(Show::Table { table });
     }
     c.expect_word("SHOW")?;
-    if let Some(from_shard) = from_shard(*c) {
-        return Some(from_shard);
-    }
-    if let Some(listing) = empty_listing(*c) {
-        return Some(Show::Empty(listing));
-    }
-    if let Some(status) = status(*c) {
-        return Some(status);
+    let empty = empty_listing(*c).map(LocalShow::Empty);
+    if let Some(show) = from_shard(*c).or(empty).or(status(*c)) {
+        return Some(Show::Local(show));
     }
     c.eat("FULL");
     c.eat_one(&["EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]);
@@ -251,19 +253,19 @@ const FROM_SHARD: [&str; 9] = [
     "GLOBAL VARIABLES",
 ];
 
-fn from_shard(c: Cursor<'_>) -> Option<Show> {
+fn from_shard(c: Cursor<'_>) -> Option<LocalShow> {
     FROM_SHARD.into_iter().find_map(|what| {
         let mut at = c;
         let words: Vec<&str> = what.split(' ').collect();
         let has_shard = at.eat_all(&words) && at.eat_all(&["FROM", "SHARD"]);
         let shard = has_shard.then(|| at.name_or_string())??;
-        at.at_end().then_some(Show::FromShard { what, shard })
+        at.at_end().then_some(LocalShow::FromShard { what, shard })
     })
 }
 
-fn status(mut c: Cursor<'_>) -> Option<Show> {
+fn status(mut c: Cursor<'_>) -> Option<LocalShow> {
     let scope = c.eat_one(&["GLOBAL", "SESSION", "LOCAL"]);
-    c.eat("STATUS").then_some(Show::Status {
+    c.eat("STATUS").then_some(LocalShow::Status {
         global: scope == Some("GLOBAL"),
         condition: c.index,
     })
@@ -301,20 +303,20 @@ fn limit(c: &mut Cursor<'_>) -> Result<(), ClauseError> {
     Ok(())
 }
 
-fn shardwright_show(c: &mut Cursor<'_>) -> Option<Show> {
+fn shardwright_show(c: &mut Cursor<'_>) -> Option<LocalShow> {
     if c.eat_all(&["TRANSACTION", "STATUS"]) {
-        return Some(Show::TransactionStatus(c.name_or_string()?));
+        return Some(LocalShow::TransactionStatus(c.name_or_string()?));
     }
-    let all: [(&[&str], Show); 9] = [
-        (&["GLOBAL", "TRANSACTIONS"], Show::GlobalTransactions),
-        (&["SHARDS"], Show::Shards),
-        (&["INSTANCES"], Show::Instances),
-        (&["SHARDED", "TABLES"], Show::ShardedTables),
-        (&["PROXY", "SESSIONS"], Show::ProxySessions),
-        (&["PROXY", "STATUS"], Show::ProxyStatus),
-        (&["DDL", "JOBS"], Show::DdlJobs),
-        (&["RESHARD", "JOBS"], Show::ReshardJobs),
-        (&["UNSUPPORTED"], Show::Unsupported),
+    let all: [(&[&str], LocalShow); 9] = [
+        (&["GLOBAL", "TRANSACTIONS"], LocalShow::GlobalTransactions),
+        (&["SHARDS"], LocalShow::Shards),
+        (&["INSTANCES"], LocalShow::Instances),
+        (&["SHARDED", "TABLES"], LocalShow::ShardedTables),
+        (&["PROXY", "SESSIONS"], LocalShow::ProxySessions),
+        (&["PROXY", "STATUS"], LocalShow::ProxyStatus),
+        (&["DDL", "JOBS"], LocalShow::DdlJobs),
+        (&["RESHARD", "JOBS"], LocalShow::ReshardJobs),
+        (&["UNSUPPORTED"], LocalShow::Unsupported),
     ];
     all.into_iter()
         .find(|(words, _)| c.eat_all(words))
@@ -322,7 +324,7 @@ fn shardwright_show(c: &mut Cursor<'_>) -> Option<Show> {
 }
 
 /// Parses the optional FOR and USING clauses of SHOW GRANTS.
-fn grants(c: &mut Cursor<'_>) -> Result<Show, ClauseError> {
+fn grants(c: &mut Cursor<'_>) -> Result<LocalShow, ClauseError> {
     let (mut of, mut using) = (Ok(NamedUser::default()), Ok(Vec::new()));
     if c.eat_all(&["FOR", "CURRENT_ROLE"]) {
         c.eat_empty_parentheses();
@@ -335,7 +337,7 @@ fn grants(c: &mut Cursor<'_>) -> Result<Show, ClauseError> {
     let show = of
         .ok()
         .zip(using.ok())
-        .map(|(of, using)| Show::Grants { of, using });
+        .map(|(of, using)| LocalShow::Grants { of, using });
     expect_some(show, c, "a user name")
 }
 
@@ -357,7 +359,7 @@ fn create(c: &mut Cursor<'_>) -> Option<Show> {
         let named = (!c.at_end()).then(|| named_user(c).ok());
         return named
             .unwrap_or(Some(NamedUser::default()))
-            .map(Show::CreateUser);
+            .map(|user| Show::Local(LocalShow::CreateUser(user)));
     }
     if c.eat_any(&["TRIGGER", "EVENT", "SEQUENCE"]) {
         return Some(Show::Database(c.object_name()?.database));
@@ -375,9 +377,13 @@ mod tests {
         parse(Cursor::new(sql.as_bytes(), &l.tokens, LexMode::default())).map(Result::unwrap)
     }
 
+    fn served(show: LocalShow) -> Option<Show> {
+        Some(Show::Local(show))
+    }
+
     #[test]
     fn kinds() {
-        assert_eq!(p("show shards"), Some(Show::Shards));
+        assert_eq!(p("show shards"), served(LocalShow::Shards));
         assert_eq!(
             p("SHOW FULL TABLES FROM `a b` LIKE 'x'"),
             Some(Show::Database(Some("a b".into())))
@@ -391,11 +397,11 @@ mod tests {
         assert_eq!(p("SHOW SESSION VARIABLES LIKE 'a'"), Some(Show::AnyShard));
         assert_eq!(
             p("SHOW COUNT(*) ERRORS"),
-            Some(Show::Diagnostics(Diagnostics::ErrorCount))
+            served(LocalShow::Diagnostics(Diagnostics::ErrorCount))
         );
         assert_eq!(
             p("show full processlist"),
-            Some(Show::ProcessList { full: true })
+            served(LocalShow::ProcessList { full: true })
         );
         let of = NamedUser {
             name: Some("app".into()),
@@ -403,24 +409,24 @@ mod tests {
         };
         assert_eq!(
             p("show grants for app@'h'"),
-            Some(Show::Grants { of, using: vec![] })
+            served(LocalShow::Grants { of, using: vec![] })
         );
-        let own = Some(Show::Grants {
+        let own = served(LocalShow::Grants {
             of: NamedUser::default(),
             using: vec![],
         });
         assert_eq!(p("show grants"), own);
         assert_eq!(p("show grants for current_user()"), own);
         assert_eq!(p("show schemas like 'a%'"), Some(Show::Databases));
-        let global = |global, condition| Some(Show::Status { global, condition });
+        let global = |global, condition| served(LocalShow::Status { global, condition });
         assert_eq!(p("SHOW GLOBAL STATUS LIKE 'a'"), global(true, 3));
         assert_eq!(p("SHOW STATUS"), global(false, 2));
         assert_eq!(p("SHOW BINLOG EVENTS"), Some(Show::ServerState("BINLOG")));
-        let empty = Some(Show::Empty(EmptyListing::BinlogStatus));
+        let empty = served(LocalShow::Empty(EmptyListing::BinlogStatus));
         assert_eq!(p("SHOW MASTER STATUS"), empty);
         assert_eq!(
             p("show engine innodb status from shard s1"),
-            Some(Show::FromShard {
+            served(LocalShow::FromShard {
                 what: "ENGINE INNODB STATUS",
                 shard: "s1".into()
             })

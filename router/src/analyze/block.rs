@@ -4,6 +4,7 @@
 //! statement is never printed from its tree: rewrites are spliced into the original text.
 
 use crate::analyze::calls::CallId;
+use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::TableInstanceId;
 use sql::outline::{Clause, SelectClauses, TailClauses};
 use sql::{TokenRange, budget};
@@ -294,14 +295,35 @@ impl<'a> Query<'a> {
 
 impl<'a> AnalyzedExpr<'a> {
     /// The column reference, if the expression consists of nothing else.
-    pub(crate) fn plain_column(&self) -> Option<&ColumnRef<'a>> {
+    pub fn plain_column(&self) -> Option<&ColumnRef<'a>> {
         budget::spend(1);
-        let mut expr = self.expr;
-        while let Expr::Nested(inner) = expr {
-            expr = inner;
+        self.columns.first().filter(|_| is_name(self.expr))
+    }
+}
+
+impl ColumnRef<'_> {
+    /// The table instance that has the column, if certain.
+    pub(crate) fn instance(&self) -> Option<TableInstanceId> {
+        match self.binding {
+            Binding::Instance(i) => Some(i),
+            _ => None,
         }
-        let is_name = matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
-        self.columns.first().filter(|_| is_name)
+    }
+}
+
+impl<'a> SelectedItem<'a> {
+    /// The selected expression; `None` for a wildcard.
+    pub(crate) fn value(&self) -> Option<&AnalyzedExpr<'a>> {
+        match &self.kind {
+            ItemKind::Value(expression) => Some(expression),
+            _ => None,
+        }
+    }
+
+    /// The alias, or else the name of the selected column.
+    pub(crate) fn name(&self) -> Option<&'a str> {
+        let column = || self.value()?.plain_column()?.name.last().copied();
+        Some(&self.alias.or_else(column)?.value)
     }
 }
 
@@ -346,11 +368,7 @@ impl<'a> FromItem<'a> {
     pub fn instances(&self) -> Vec<TableInstanceId> {
         match self {
             FromItem::Instance(i) => vec![*i],
-            FromItem::Join(j) => {
-                let mut out = j.left.instances();
-                out.extend(j.right.instances());
-                out
-            }
+            FromItem::Join(j) => [j.left.instances(), j.right.instances()].concat(),
             FromItem::Unknown => Vec::new(),
         }
     }
@@ -397,7 +415,7 @@ impl<'a> Block<'a> {
     }
 
     /// True for SELECT DISTINCT.
-    pub(crate) fn is_distinct(&self) -> bool {
+    pub fn is_distinct(&self) -> bool {
         match self.kind {
             BlockKind::Select(s) => s
                 .distinct
@@ -410,10 +428,7 @@ impl<'a> Block<'a> {
     /// The expression of a select list item; `None` for a wildcard.
     pub fn value(&self, item: usize) -> Option<&AnalyzedExpr<'a>> {
         budget::spend(1);
-        match &self.items.get(item)?.kind {
-            ItemKind::Value(expression) => Some(expression),
-            _ => None,
-        }
+        self.items.get(item)?.value()
     }
 
     /// Resolves an alias or ordinal to its select list item, and any other expression to itself. `None` for
@@ -440,12 +455,7 @@ impl<'a> Block<'a> {
 
     /// All expressions of the block.
     pub fn expressions(&self) -> Vec<&AnalyzedExpr<'a>> {
-        let mut out = Vec::new();
-        for item in &self.items {
-            if let ItemKind::Value(expression) = &item.kind {
-                out.push(expression);
-            }
-        }
+        let mut out = Vec::from_iter(self.items.iter().filter_map(SelectedItem::value));
         self.from.iter().for_each(|f| f.expressions(&mut out));
         out.extend(self.assignments.iter().map(|a| &a.value));
         for list in [

@@ -7,20 +7,16 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::expr_children::{Part, window_parts};
 use crate::analyze::from::FromRanges;
 use crate::analyze::instance::TableInstanceId;
-use catalog::Catalog;
 use errors::ReadError;
 use sql::outline::{Clause, Outline, SelectClauses, TailClauses};
 use sql::parse::token_at;
-use sql::{Flavor, LexMode, Token, TokenRange, budget};
+use sql::{Token, TokenRange, budget};
 use sqlparser::ast::{self, Expr, GroupByExpr, LimitClause, OrderByKind, SetExpr, TableFactor};
 
 /// Builds the analysis of one statement.
 pub(super) struct Builder<'a> {
     pub out: Analysis<'a>,
-    pub catalog: &'a Catalog,
-    pub database: Option<&'a str>,
-    pub flavor: Flavor,
-    pub mode: LexMode,
+    pub ctx: PlanContext<'a>,
     pub text: &'a [u8],
     pub tokens: &'a [Token],
     /// `None` if parentheses are unbalanced; no token ranges are known then.
@@ -46,21 +42,13 @@ pub(super) struct Builder<'a> {
 
 impl<'a> Builder<'a> {
     /// Creates a builder that has analyzed nothing yet.
-    pub(super) fn new(
-        ctx: PlanContext<'a>,
-        (text, tokens): (&'a [u8], &'a [Token]),
-        outline: Option<Outline<'a>>,
-        out: Analysis<'a>,
-    ) -> Self {
+    pub(super) fn new(ctx: PlanContext<'a>, text: &'a [u8], out: Analysis<'a>) -> Self {
         Self {
-            out,
-            catalog: ctx.catalog,
-            database: ctx.database,
-            flavor: ctx.flavor,
-            mode: ctx.mode,
+            ctx,
             text,
-            tokens,
-            outline,
+            tokens: out.tokens,
+            outline: Outline::new(text, out.tokens),
+            out,
             verb: 0,
             block: None,
             queries: Vec::new(),
@@ -180,8 +168,9 @@ impl<'a> Builder<'a> {
     fn check_recursive(&mut self, with: &ast::With) {
         let names = with.cte_tables.iter().map(|c| &c.alias.name.value);
         let is_table = |name: &&String| {
-            self.database
-                .is_some_and(|d| self.catalog.table(d, name).is_some())
+            self.ctx
+                .database
+                .is_some_and(|d| self.ctx.catalog.table(d, name).is_some())
         };
         if let Some(name) = names.into_iter().find(is_table) {
             self.out.is_understood = false;
@@ -217,7 +206,28 @@ impl<'a> Builder<'a> {
                 let outer_block = self.block;
                 Body::Query(self.query(q, QueryPosition::Operand(query), outer_block, inside))
             }
-            SetExpr::SetOperation { .. } => self.set_operation(body, query, at, end),
+            SetExpr::SetOperation {
+                op,
+                set_quantifier,
+                left,
+                right,
+            } => {
+                let outer_block = self.block;
+                let left = Box::new(self.body(left, query, at, end));
+                self.block = outer_block;
+                let outline = self.outline.as_ref();
+                let found = outline.zip(*at).and_then(|(o, at)| o.set_operator(at));
+                let all = *set_quantifier == ast::SetQuantifier::All;
+                *at = found.filter(|f| f.0 == all).map(|f| f.1);
+                let right = Box::new(self.body(right, query, at, end));
+                self.block = outer_block;
+                Body::Set {
+                    operator: *op,
+                    all,
+                    left,
+                    right,
+                }
+            }
             SetExpr::Values(v) => {
                 let outline = self.outline.as_ref();
                 *at = outline.zip(*at).and_then(|(o, at)| o.values(at, end));
@@ -234,40 +244,6 @@ impl<'a> Builder<'a> {
                 self.unsupported("this kind of query");
                 Body::Unknown
             }
-        }
-    }
-
-    /// Analyzes UNION, INTERSECT or EXCEPT. `at` is used as in [`Self::body`].
-    fn set_operation(
-        &mut self,
-        body: &'a SetExpr,
-        query: QueryId,
-        at: &mut Option<u32>,
-        end: u32,
-    ) -> Body<'a> {
-        let SetExpr::SetOperation {
-            op,
-            set_quantifier,
-            left,
-            right,
-        } = body
-        else {
-            return Body::Unknown;
-        };
-        let outer_block = self.block;
-        let left = Box::new(self.body(left, query, at, end));
-        self.block = outer_block;
-        let outline = self.outline.as_ref();
-        let found = outline.zip(*at).and_then(|(o, at)| o.set_operator(at));
-        let all = *set_quantifier == ast::SetQuantifier::All;
-        *at = found.filter(|f| f.0 == all).map(|f| f.1);
-        let right = Box::new(self.body(right, query, at, end));
-        self.block = outer_block;
-        Body::Set {
-            operator: *op,
-            all,
-            left,
-            right,
         }
     }
 

@@ -1,18 +1,19 @@
 //! The function calls of a statement, and whether shards can evaluate them independently.
 
+use crate::analyze::context::PlanContext;
 use crate::analyze::unknown_call::needs_no_space;
 use crate::parse::functions::{self, RowScope};
 use errors::Obstacle;
 use sql::outline::Outline;
 use sql::parse::token_at;
-use sql::{Flavor, LexMode, Op, Token, TokenRange};
+use sql::{Op, Token, TokenRange};
 use sqlparser::ast::{DuplicateTreatment, Function, FunctionArguments, Ident, ObjectNamePart};
 
 /// The index of a call in its statement.
 pub type CallId = usize;
 
 /// A function call.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Call {
     /// The function name as written in the statement.
     pub name: String,
@@ -36,7 +37,7 @@ impl Call {
     /// Builds a call from its AST node.
     pub(super) fn of(
         f: &Function,
-        (flavor, mode): (Flavor, LexMode),
+        ctx: PlanContext<'_>,
         tokens: &[Token],
         outline: Option<&Outline<'_>>,
     ) -> Self {
@@ -44,14 +45,14 @@ impl Call {
         let function = match parts.as_deref() {
             // With a space before the parenthesis, such a name refers to a stored function.
             Some([name])
-                if !mode.ignore_space
+                if !ctx.mode.ignore_space
                     && name.quote_style.is_none()
                     && needs_no_space(&name.value)
                     && has_space_after(tokens, name) =>
             {
                 None
             }
-            Some([name]) => functions::find(&name.value, name.quote_style.is_some(), flavor),
+            Some([name]) => functions::find(&name.value, name.quote_style.is_some(), ctx.flavor),
             // A name qualified by a database always refers to a stored function.
             _ => None,
         };
@@ -77,13 +78,8 @@ impl Call {
     pub(super) fn full_text() -> Self {
         Self {
             name: "MATCH".to_string(),
-            function: None,
-            is_stored: false,
             has_arguments: true,
-            is_distinct: false,
-            is_windowed: false,
-            tokens: None,
-            arguments: None,
+            ..Self::default()
         }
     }
 
@@ -101,7 +97,7 @@ impl Call {
     }
 
     /// True for an aggregate function without OVER.
-    pub(crate) fn is_aggregate(&self) -> bool {
+    pub fn is_aggregate(&self) -> bool {
         !self.is_windowed && self.function.is_some_and(|f| f.kind == RowScope::Aggregate)
     }
 

@@ -73,8 +73,7 @@ impl<'a> Analysis<'a> {
                 ItemKind::Value(expression) => {
                     let column = expression.plain_column();
                     let own = column.and_then(|c| c.name.last().copied());
-                    let called = item.alias.or(own).map(|n| &*n.value);
-                    if !called.is_some_and(|n| n.is_name(name)) {
+                    if !item.name().is_some_and(|n| n.is_name(name)) {
                         continue;
                     }
                     let is_same = own.is_some_and(|n| n.value.is_name(name));

@@ -1,6 +1,8 @@
 //! How the values of an expression compare, as far as that is known without querying a server.
 
+use crate::analyze::expr_children::{builtin_name, column_of, plain_arguments};
 use catalog::definition::TableDefinition;
+use sql::ident::is_one_of;
 use sqlparser::ast::*;
 
 /// How the proxy compares the values of an expression that servers return.
@@ -133,26 +135,18 @@ pub fn is_quiet<'d>(e: &Expr, definition: &impl Fn(&Expr) -> Option<&'d TableDef
             op: UnaryOperator::Minus,
             expr,
         } => quiet(expr) && is_number(expr),
-        Expr::Function(f) => match &f.args {
-            FunctionArguments::List(list) => match list.args.as_slice() {
-                [FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))] => {
-                    let own = comparison(argument, definition);
-                    let text = ["LENGTH", "CHAR_LENGTH", "OCTET_LENGTH", "LOWER", "UPPER"];
-                    let date = ["YEAR", "MONTH", "DAY", "DAYOFMONTH", "QUARTER", "DATE"];
-                    let is = |list: &[&str]| {
-                        let name = f.name.to_string();
-                        list.iter().any(|n| name.eq_ignore_ascii_case(n))
-                    };
-                    match own {
-                        Some(Comparison::Text(_)) => is(&text) && quiet(argument),
-                        Some(Comparison::Value) => is(&date) && quiet(argument),
-                        _ => false,
-                    }
+        Expr::Function(f) => plain_arguments(f).is_some_and(|[argument]| {
+            let functions: &[&str] = match comparison(argument, definition) {
+                Some(Comparison::Text(_)) => {
+                    &["LENGTH", "CHAR_LENGTH", "OCTET_LENGTH", "LOWER", "UPPER"]
                 }
-                _ => false,
-            },
-            _ => false,
-        },
+                Some(Comparison::Value) => {
+                    &["YEAR", "MONTH", "DAY", "DAYOFMONTH", "QUARTER", "DATE"]
+                }
+                _ => &[],
+            };
+            is_one_of(&f.name.to_string(), functions) && quiet(argument)
+        }),
         _ => false,
     }
 }
@@ -173,24 +167,13 @@ fn of_call<'d>(
     f: &Function,
     definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,
 ) -> Option<Comparison> {
-    let [ObjectNamePart::Identifier(name)] = f.name.0.as_slice() else {
-        return None;
-    };
-    let is = |list: &[&str]| list.iter().any(|n| name.value.eq_ignore_ascii_case(n));
-    if name.quote_style.is_some() {
-        return None;
-    }
+    let name = builtin_name(f)?;
+    let is = |list: &[&str]| is_one_of(&name.value, list);
     if is(&NUMERIC) {
         return Some(Comparison::Value);
     }
-    let FunctionArguments::List(list) = &f.args else {
-        return None;
-    };
-    let [FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))] = list.args.as_slice() else {
-        return None;
-    };
-    let is_name = matches!(argument, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
-    match comparison(argument, definition).filter(|_| is_name)? {
+    let [argument] = plain_arguments(f)?;
+    match of_column(definition(argument)?, column_of(argument)?)? {
         text @ Comparison::Text(_) => is(&["LOWER", "UPPER", "LCASE", "UCASE"]).then_some(text),
         Comparison::Value => is(&["DATE"]).then_some(Comparison::Value),
         _ => None,
@@ -199,9 +182,7 @@ fn of_call<'d>(
 
 pub(crate) fn of_column(definition: &TableDefinition, name: &str) -> Option<Comparison> {
     let column = definition.column(name)?;
-    let kind = &column.data_type;
-    let end = kind.find(|c: char| !c.is_ascii_alphabetic());
-    Some(match kind.get(..end.unwrap_or(kind.len()))? {
+    Some(match column.base_type() {
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "double" | "date"
         | "datetime" | "time" | "year" => Comparison::Value,
         "float" => Comparison::Float,

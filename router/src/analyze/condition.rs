@@ -2,14 +2,15 @@
 //! certain constraints are derived.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, FromItem, JoinKind};
-use crate::analyze::expr_children::{chain_operands, first_identifier};
+use crate::analyze::block::{AnalyzedExpr, ColumnRef, FromItem, JoinKind};
+use crate::analyze::expr_children::{builtin_name, chain_operands, first_identifier};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::key_constraints::{Domain, KeyColumnRef, KeyConstraints, POINTS_MAX};
 use crate::analyze::key_expression::{clock_value, decode_call};
 use crate::parse::value_source::ValueSource;
 use catalog::SameName;
 use smallvec::SmallVec;
+use sql::ident::is_one_of;
 use sql::lexer::{Token, TokenKind};
 use sql::parse::{params_before, token_at};
 use sqlparser::ast::{BinaryOperator, Expr, Ident, UnaryOperator, Value};
@@ -41,13 +42,9 @@ impl Analysis<'_> {
 
     /// The constrainable column that a reference resolves to, if certain.
     pub(super) fn constraint_column(&self, column: &ColumnRef<'_>) -> Option<KeyColumnRef> {
-        let Binding::Instance(i) = column.binding else {
-            return None;
-        };
-        Some((
-            i,
-            self.instances[i].constraint_column(&column.name.last()?.value)?,
-        ))
+        let i = column.instance()?;
+        let part = self.instances[i].constraint_column(&column.name.last()?.value)?;
+        Some((i, part))
     }
 
     /// The constrainable column that `item` returns as `name`. Servers refuse a name that is ambiguous.
@@ -323,12 +320,8 @@ pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<ValueSource> {
             }
             _ => None,
         },
-        Expr::Function(f) => {
-            let name = crate::analyze::scope::parts(&f.name)?;
-            let [name] = name.as_slice() else { return None };
-            let is = |n: &str| name.value.eq_ignore_ascii_case(n) && name.quote_style.is_none();
-            (is("DATABASE") || is("SCHEMA")).then_some(ValueSource::Database)
-        }
+        Expr::Function(f) => is_one_of(&builtin_name(f)?.value, &["DATABASE", "SCHEMA"])
+            .then_some(ValueSource::Database),
         Expr::Value(v) => {
             let token = token_at(tokens, v.span)?;
             match &v.value {

@@ -8,7 +8,7 @@ use crate::analyze::block::{
 };
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::is_quiet;
-use crate::analyze::instance::TableInstanceId;
+use crate::analyze::instance::{TableInstanceId, primary_key};
 use catalog::definition::{Column, TableDefinition, UniqueKey};
 use sql::{Op, TokenKind, TokenRange};
 use sqlparser::ast::{Expr, SetOperator};
@@ -68,9 +68,7 @@ impl<'a> Analysis<'a> {
                 .all(|c| columns.iter().any(|own| own.0 == *c))
         };
         let mut keys = definition.unique_keys.iter();
-        let primary = keys
-            .clone()
-            .find(|k| k.name == "PRIMARY" && k.partial.is_empty())?;
+        let primary = primary_key(definition)?;
         let is_number = |c: &String| {
             definition
                 .column(c)
@@ -107,12 +105,7 @@ impl<'a> Analysis<'a> {
         if is_unknown || expression.has_unresolved || !expression.queries.is_empty() {
             return None;
         }
-        for call in expression
-            .calls
-            .iter()
-            .map(|c| &self.calls[*c])
-            .filter(|c| c.is_aggregate())
-        {
+        for call in self.calls_of(expression).filter(|c| c.is_aggregate()) {
             let is = |names: [&str; 2]| names.iter().any(|n| call.name.eq_ignore_ascii_case(n));
             let ignores_repeats =
                 is(["MIN", "MAX"]) || call.is_distinct && is(["COUNT", "GROUP_CONCAT"]);
@@ -177,12 +170,10 @@ impl<'a> Analysis<'a> {
                 Body::Query(inner) => Some(*inner) == operand,
                 _ => false,
             };
-            let is_limited =
-                query.limit.is_some() || query.offset.is_some() || query.ast.fetch.is_some();
             match removes_duplicates(&query.body, &is_operand) {
                 _ if counts_duplicates(&query.body) => return false,
                 Some(true) => return true,
-                Some(false) if !is_limited => {}
+                Some(false) if !query.has_limit() => {}
                 _ => return false,
             }
             let QueryPosition::Operand(parent) = query.position else {

@@ -78,33 +78,28 @@ pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
     changed_columns(u).iter().any(|c| is_key(c))
 }
 
-/// Validates an UPDATE and records obstacles to running it on several shards.
-pub(crate) fn check_update(a: &mut Analysis<'_>, u: &Update) -> Result<(), Refusal> {
-    for assignment in u.assignments.iter().filter(|a| !changes_nothing(a, u)) {
-        assigned(assignment).ok_or(WriteError::TupleAssignment)?;
+/// Validates an UPDATE or DELETE and records obstacles to running it on several shards.
+pub(crate) fn check_change(a: &mut Analysis<'_>) -> Result<(), Refusal> {
+    let block = &a.blocks[0];
+    let (verb, has_join) = match block.kind {
+        BlockKind::Update(u) if u.assignments.iter().any(|a| assigned(a).is_none()) => {
+            return Err(WriteError::TupleAssignment.into());
+        }
+        BlockKind::Update(u) => ("UPDATE", !u.table.joins.is_empty() || u.from.is_some()),
+        _ => ("DELETE", is_multi_table_delete(a)),
+    };
+    for (is_present, what) in [
+        (has_join, "multiple tables"),
+        (!block.order_by.is_empty(), "ORDER BY"),
+        (block.limit.is_some(), "LIMIT"),
+        (!block.items.is_empty(), "RETURNING"),
+        (a.instances.len() > 1, "a subquery or a join"),
+    ] {
+        if is_present {
+            a.record_obstacle(Obstacle::WriteWith { verb, what });
+        }
     }
-    let joined = !u.table.joins.is_empty() || u.from.is_some();
-    record_dml_obstacles(
-        a,
-        "UPDATE",
-        joined,
-        !u.order_by.is_empty(),
-        u.limit.is_some(),
-        u.returning.is_some(),
-    );
-    Ok(())
-}
-
-/// Validates a DELETE and records obstacles to running it on several shards.
-pub(crate) fn check_delete(a: &mut Analysis<'_>, d: &Delete) -> Result<(), Refusal> {
-    record_dml_obstacles(
-        a,
-        "DELETE",
-        is_joined(d),
-        !d.order_by.is_empty(),
-        d.limit.is_some(),
-        d.returning.is_some(),
-    );
+    a.check_calls();
     Ok(())
 }
 
@@ -119,28 +114,6 @@ fn is_joined(d: &Delete) -> bool {
 /// True for a DELETE in multi-table syntax.
 pub(crate) fn is_multi_table_delete(a: &Analysis<'_>) -> bool {
     matches!(a.blocks.first().map(|b| b.kind), Some(BlockKind::Delete(d)) if is_joined(d))
-}
-
-fn record_dml_obstacles(
-    a: &mut Analysis<'_>,
-    verb: &'static str,
-    joined: bool,
-    ordered: bool,
-    limited: bool,
-    returning: bool,
-) {
-    for (yes, what) in [
-        (joined, "multiple tables"),
-        (ordered, "ORDER BY"),
-        (limited, "LIMIT"),
-        (returning, "RETURNING"),
-        (a.instances.len() > 1, "a subquery or a join"),
-    ] {
-        if yes {
-            a.record_obstacle(Obstacle::WriteWith { verb, what });
-        }
-    }
-    a.check_calls();
 }
 
 /// Checks that a write to a reference table has the same effect on every shard.

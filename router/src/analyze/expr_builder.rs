@@ -82,12 +82,7 @@ impl<'a> Builder<'a> {
             Expr::CompoundIdentifier(parts) => self.column(parts.iter().collect(), expression),
             Expr::Function(f) => {
                 self.functions_seen += 1;
-                let call = Call::of(
-                    f,
-                    (self.flavor, self.mode),
-                    self.tokens,
-                    self.outline.as_ref(),
-                );
+                let call = Call::of(f, self.ctx, self.tokens, self.outline.as_ref());
                 expression.calls.push(self.out.calls.len());
                 self.out.calls.push(call);
             }
@@ -240,13 +235,9 @@ impl<'a> Builder<'a> {
     /// The token range of an INSERT's query, from its first keyword up to ON DUPLICATE KEY or RETURNING.
     pub(super) fn locate_inserted(&self, q: &Query) -> Option<TokenRange> {
         let (first, parentheses) = self.first_token(q)?;
-        let whole = self.outline.as_ref()?.whole();
+        let outline = self.outline.as_ref()?;
         let start = first.checked_sub(parentheses)?;
-        Some(
-            self.outline
-                .as_ref()?
-                .insert_source(TokenRange::new(start, whole.end)),
-        )
+        Some(outline.insert_source(TokenRange::new(start, outline.whole().end)))
     }
 
     /// The index of a query's first keyword, and the number of its own parentheses that precede it.

@@ -247,10 +247,7 @@ pub(super) fn boolean_searches(condition: &Expr) -> Vec<&Expr> {
 
 /// True for a bare column reference.
 pub(crate) fn is_name(e: &Expr) -> bool {
-    match e {
-        Expr::Nested(e) => is_name(e),
-        e => matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)),
-    }
+    first_identifier(e).is_some()
 }
 
 /// The first part of the name that `e` consists of. Its address identifies the column reference.
@@ -261,6 +258,54 @@ pub(super) fn first_identifier(e: &Expr) -> Option<&Ident> {
         Expr::CompoundIdentifier(parts) => parts.first(),
         _ => None,
     }
+}
+
+/// The expression inside any parentheses.
+pub(crate) fn unnested(e: &Expr) -> &Expr {
+    match e {
+        Expr::Nested(inner) => unnested(inner),
+        _ => e,
+    }
+}
+
+/// The unqualified name, if `e` is a column reference without parentheses.
+pub(crate) fn column_of(e: &Expr) -> Option<&str> {
+    match e {
+        Expr::Identifier(name) => Some(&name.value),
+        Expr::CompoundIdentifier(parts) => Some(&parts.last()?.value),
+        _ => None,
+    }
+}
+
+/// The name of a function, unless it is qualified or quoted.
+pub(crate) fn builtin_name(f: &Function) -> Option<&Ident> {
+    let [name] = &f.name.0[..] else { return None };
+    name.as_ident().filter(|name| name.quote_style.is_none())
+}
+
+/// The arguments of a call, if they are `N` expressions.
+pub(crate) fn plain_arguments<const N: usize>(f: &Function) -> Option<[&Expr; N]> {
+    let FunctionArguments::List(list) = &f.args else {
+        return None;
+    };
+    let arguments = list.args.iter().map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(e)) => Some(e),
+        _ => None,
+    });
+    arguments.collect::<Option<Vec<_>>>()?.try_into().ok()
+}
+
+/// `e` and all expressions within it, outside subqueries.
+pub(super) fn subexpressions(e: &Expr) -> Vec<&Expr> {
+    let mut out = Vec::new();
+    let mut todo = vec![Part::Expr(e)];
+    while let Some(part) = todo.pop() {
+        if let Part::Expr(e) = part {
+            out.push(e);
+            parts(e, &mut todo);
+        }
+    }
+    out
 }
 
 /// The operands of a chain of `operator`, in order. Chains can be long, so this does not recurse.

@@ -83,7 +83,7 @@ impl<'a> Analysis<'a> {
             reads_variables: expression.reads_variables,
             ..ExprProperties::default()
         };
-        for call in expression.calls.iter().map(|c| &self.calls[*c]) {
+        for call in self.calls_of(expression) {
             out.has_aggregate |= call.is_aggregate();
             out.has_window |= call.combines_rows() && !call.is_aggregate();
             out.has_unknown_call |= call.function.is_none();

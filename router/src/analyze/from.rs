@@ -1,13 +1,11 @@
 //! Analyzes the FROM clause into table instances and a join tree.
 
-use crate::Refusal;
 use crate::analyze::block::{BlockId, FromItem, Join, JoinKind, QueryPosition};
 use crate::analyze::builder::Builder;
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::{Relation, TableInstance, TableInstanceId};
-use crate::analyze::relation::{self, Found};
 use crate::analyze::scope::parts;
-use errors::{Obstacle, ReadError};
+use errors::Obstacle;
 use sql::ident::spelling_of;
 use sql::outline::FromParts;
 use sql::parse::token_at;
@@ -214,38 +212,9 @@ impl<'a> Builder<'a> {
         tokens: Option<TokenRange>,
     ) -> FromItem<'a> {
         let named = parts(name).unwrap_or_default();
-        let found = relation::find(
-            self.catalog,
-            self.database,
-            &self.out.queries,
-            &self.queries,
-            name,
-        );
-        let relation = match found {
-            Found::Relation(r) => r,
-            // Every server has sequence tables, so they can be used together with temporary tables.
-            Found::Missing(_, table) if self.flavor.mariadb && relation::is_sequence(&table) => {
-                self.refuse(
-                    ReadError::UnsupportedConstruct {
-                        what: "sequence tables (seq_M_to_N)",
-                    }
-                    .into(),
-                );
-                Relation::Unknown
-            }
-            Found::Missing(db, table) => {
-                self.refuse(Refusal::no_such_table(&db, &table));
-                Relation::Unknown
-            }
-            Found::NoDatabase => {
-                self.out.is_understood = false;
-                self.refuse(Refusal::no_database());
-                Relation::Unknown
-            }
-            Found::Unsupported => {
-                self.unsupported("this kind of table name");
-                return FromItem::Unknown;
-            }
+        let Some(relation) = self.relation(&named) else {
+            self.unsupported("this kind of table name");
+            return FromItem::Unknown;
         };
         self.out.system |= matches!(relation, Relation::System | Relation::InformationSchema(_));
         let database = match (&relation, alias) {

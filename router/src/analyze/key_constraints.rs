@@ -4,7 +4,7 @@ use crate::analyze::instance::TableInstanceId;
 use crate::parse::value_source::ValueSource;
 use smallvec::SmallVec;
 use sql::budget;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A column that can be constrained: its instance and its index in the sharding key, among the key columns
 /// that a derived table returns, or among the object name columns of an information_schema table.
@@ -38,16 +38,10 @@ pub struct KeyConstraints {
 impl KeyConstraints {
     /// Adds a constraint on one column (conjunction).
     pub fn and(&mut self, column: KeyColumnRef, domain: Domain) {
-        use std::collections::btree_map::Entry;
-        match self.columns.entry(column) {
-            Entry::Vacant(v) => {
-                v.insert(domain);
-            }
-            Entry::Occupied(mut o) => {
-                let merged = narrower(o.get(), &domain);
-                o.insert(merged);
-            }
-        }
+        self.columns
+            .entry(column)
+            .and_modify(|known| *known = narrower(known, &domain))
+            .or_insert(domain);
     }
 
     /// The disjunction of two constraint sets: the union of the whole keys that each specifies.
@@ -60,7 +54,8 @@ impl KeyConstraints {
             has_row_list: self.has_row_list || other.has_row_list,
             ..Default::default()
         };
-        for i in self.instances() {
+        let of_columns = self.columns.keys().map(|(i, _)| i);
+        for &i in BTreeSet::from_iter(of_columns.chain(self.tuples.keys())) {
             let n = widths(i);
             if let (Some(mut a), Some(b)) = (self.points(i, n), other.points(i, n))
                 && a.len() + b.len() <= POINTS_MAX
@@ -69,18 +64,6 @@ impl KeyConstraints {
                 out.tuples.insert(i, a);
             }
         }
-        out
-    }
-
-    fn instances(&self) -> Vec<TableInstanceId> {
-        let mut out: Vec<_> = self
-            .columns
-            .keys()
-            .map(|c| c.0)
-            .chain(self.tuples.keys().copied())
-            .collect();
-        out.sort_unstable();
-        out.dedup();
         out
     }
 
@@ -160,11 +143,7 @@ impl KeyConstraints {
 /// Combines two constraints on one column into one that they imply: the shorter value list, or both bounds.
 fn narrower(a: &Domain, b: &Domain) -> Domain {
     match (a, b) {
-        (Domain::Points(x), Domain::Points(y)) => Domain::Points(if y.len() < x.len() {
-            y.clone()
-        } else {
-            x.clone()
-        }),
+        (Domain::Points(x), Domain::Points(y)) if y.len() < x.len() => b.clone(),
         (Domain::Points(_), _) => a.clone(),
         (_, Domain::Points(_)) => b.clone(),
         (Domain::Between(l1, h1), Domain::Between(l2, h2)) => {

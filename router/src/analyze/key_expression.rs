@@ -1,16 +1,13 @@
 //! Recognizes the expressions, besides literals and parameters, by which a condition can select shards.
 
-use crate::analyze::scope::parts;
+use crate::analyze::expr_children::{builtin_name, plain_arguments};
 use crate::parse::value_source::{ClockValue, IntervalUnit, ValueSource};
 use sql::LexMode;
 use sql::cursor::Cursor;
 use sql::decode_call::{ConstantArgument, DecodeCall, DecodeCallSite};
 use sql::lexer::Token;
 use sql::parse::{params_before, token_at};
-use sqlparser::ast::{
-    BinaryOperator, DateTimeField, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
-    Ident,
-};
+use sqlparser::ast::{BinaryOperator, DateTimeField, Expr};
 
 /// Locates a literal or a parameter.
 type SourceOf = fn(&[Token], &Expr) -> Option<ValueSource>;
@@ -52,7 +49,7 @@ pub(super) fn clock_value(tokens: &[Token], e: &Expr, source: SourceOf) -> Optio
                 "DATE_SUB" | "SUBDATE" => -1,
                 _ => return None,
             };
-            let (base, interval) = two_arguments(f)?;
+            let [base, interval] = plain_arguments(f)?;
             (base, interval, sign)
         }
         _ => return None,
@@ -90,25 +87,4 @@ fn unit(field: &DateTimeField, sign: i32) -> Option<IntervalUnit> {
         DateTimeField::Year => IntervalUnit::Months(sign * 12),
         _ => return None,
     })
-}
-
-/// The name of a function, unless it is qualified or quoted.
-fn builtin_name(f: &Function) -> Option<&Ident> {
-    match parts(&f.name)?[..] {
-        [name] if name.quote_style.is_none() => Some(name),
-        _ => None,
-    }
-}
-
-fn two_arguments(f: &Function) -> Option<(&Expr, &Expr)> {
-    let FunctionArguments::List(list) = &f.args else {
-        return None;
-    };
-    match &list.args[..] {
-        [
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(first)),
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(second)),
-        ] => Some((first, second)),
-        _ => None,
-    }
 }

@@ -6,7 +6,9 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Block, QueryPosition};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::limit_pushdown::LimitPushdown;
+use catalog::Table;
 use sql::TokenRange;
+use std::sync::Arc;
 
 /// The leading table of a join with LIMIT.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,15 +60,9 @@ impl<'a> Analysis<'a> {
     }
 
     fn uses_each_table_once(&self) -> bool {
-        let tables = self.instances.iter().map(|i| i.table());
-        let mut seen = Vec::new();
-        tables.into_iter().all(|table| {
-            table.is_some_and(|t| {
-                let is_new = !seen.contains(&t.id);
-                seen.push(t.id);
-                is_new && !t.is_view()
-            })
-        })
+        let is_single = |t: &Arc<Table>| !t.is_view() && self.instances_of(t.id).len() == 1;
+        let mut tables = self.instances.iter().map(|i| i.table());
+        tables.all(|table| table.is_some_and(is_single))
     }
 
     /// True if all conditions on table `i` alone are pushed down. A server that sorts evaluates them for all

@@ -2,9 +2,9 @@
 //! whose conditions and order refer to one table, and to EXISTS, which needs one row.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind, OrderItem, Query};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind, OrderItem};
 use crate::analyze::condition::source;
-use crate::analyze::instance::TableInstanceId;
+use crate::analyze::instance::{TableInstanceId, primary_key};
 use crate::parse::value_source::ValueSource;
 use catalog::definition::{Column, TableDefinition};
 
@@ -41,10 +41,8 @@ impl LimitPushdown {
 /// The primary key columns that break ties in a sort order; empty if the table has no usable key. They take
 /// the direction of the last sort column, as in a scan of an index on that column.
 pub(crate) fn tie_breakers(table: &TableDefinition) -> &[String] {
-    let mut keys = table.unique_keys.iter();
-    let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty());
     // The names are added to statements in the client's character set.
-    let primary = primary.filter(|k| k.columns.iter().all(|c| c.is_ascii()));
+    let primary = primary_key(table).filter(|k| k.columns.iter().all(|c| c.is_ascii()));
     primary.map_or(&[], |k| &k.columns)
 }
 
@@ -81,12 +79,7 @@ impl<'a> Analysis<'a> {
                 (&q.order_by, &q.limit, &q.offset)
             }
         };
-        let is_exists = || {
-            block
-                .query
-                .is_some_and(|q| self.is_exists(&self.queries[q]))
-        };
-        if limit.is_none() && !is_exists() {
+        if limit.is_none() && !self.is_under_exists(block) {
             return None;
         }
         let number = |expression: &Option<AnalyzedExpr<'_>>| match expression {
@@ -95,13 +88,9 @@ impl<'a> Analysis<'a> {
         };
         let order = order.iter().map(|item| self.sorted_by(block, i, item));
         let order: Vec<(String, bool)> = order.collect::<Option<_>>()?;
-        let mut keys = self.instances[i]
-            .table()
-            .into_iter()
-            .flat_map(|t| &t.definition.unique_keys);
-        let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty());
         let is_sorted_by = |column: &String| order.iter().any(|(c, _)| c == column);
         let table = self.instances[i].table();
+        let primary = table.and_then(|t| primary_key(&t.definition));
         let mut sorting = order
             .iter()
             .filter_map(|(c, _)| table?.definition.column(c));
@@ -129,8 +118,10 @@ impl<'a> Analysis<'a> {
             && self.pushdown_predicates(i).len() == block.conditions.len()
     }
 
-    fn is_exists(&self, query: &Query<'_>) -> bool {
-        let word = query.tokens.and_then(|t| t.start.checked_sub(2));
+    /// True if a block's query is the operand of EXISTS.
+    pub(crate) fn is_under_exists(&self, block: &Block<'_>) -> bool {
+        let tokens = block.query.and_then(|q| self.queries[q].tokens);
+        let word = tokens.and_then(|t| t.start.checked_sub(2));
         let outline = self.outline.as_ref().zip(word);
         outline.is_some_and(|(outline, at)| outline.is_word(at, &["EXISTS"]))
     }

@@ -3,7 +3,7 @@
 //! `number = enum` as true in an UPDATE and as false in a SELECT.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, FromItem, ItemKind, Join};
+use crate::analyze::block::{AnalyzedExpr, ColumnRef, FromItem, ItemKind, Join};
 use crate::analyze::instance::TableInstanceId;
 use catalog::SameName;
 use catalog::definition::Column;
@@ -100,9 +100,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn defined(&self, column: &ColumnRef<'a>) -> Option<&Column> {
-        let Binding::Instance(i) = column.binding else {
-            return None;
-        };
+        let i = column.instance()?;
         let table = self.instances[i].table()?;
         table.definition.column(&column.name.last()?.value)
     }

@@ -101,20 +101,14 @@ impl Analysis<'_> {
         if !expression.instances.iter().any(is_outer) {
             return false;
         }
-        let aggregates = expression
-            .calls
-            .iter()
-            .map(|c| &self.calls[*c])
-            .filter(|c| c.is_aggregate());
+        let aggregates = self.calls_of(expression).filter(|c| c.is_aggregate());
         for call in aggregates {
             // References in a subquery of the aggregate count as well.
             if !expression.queries.is_empty() {
                 return true;
             }
-            let inside = |c: &&ColumnRef<'_>| match (call.arguments, c.tokens) {
-                (Some(a), Some(t)) => a.start <= t.start && t.end <= a.end,
-                _ => true,
-            };
+            let inside =
+                |c: &&ColumnRef<'_>| call.arguments.zip(c.tokens).is_none_or(|(a, t)| a.holds(t));
             let is_own = |c: &ColumnRef<'_>| match c.binding {
                 Binding::Instance(i) => !is_outer(&i),
                 Binding::Item(_) => true,

@@ -9,7 +9,7 @@ mod row_local;
 mod type_check;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, FromItem, Join, JoinKind};
+use crate::analyze::block::{AnalyzedExpr, Binding, ColumnRef, FromItem, Join, JoinKind};
 use crate::analyze::condition::source;
 use crate::analyze::instance::TableInstanceId;
 use crate::parse::value_source::ValueSource;
@@ -62,16 +62,14 @@ impl<'a> Analysis<'a> {
             Expr::MatchAgainst { match_value, .. } => Some((item, match_value)),
             _ => None,
         })?;
-        let Binding::Instance(i) = search.columns.first()?.binding else {
-            return None;
-        };
+        let i = search.columns.first()?.instance()?;
         if block.is_distinct() || !block.group_by.is_empty() || self.is_on_nullable_side(i) {
             return None;
         }
         let words = source(self.tokens, &Expr::Value(words.clone()))?;
         let predicate = PushdownPredicate {
             tokens: search.tokens?,
-            columns: self.columns_of(i, search)?,
+            columns: self.columns_of(i, search.columns.iter())?,
             values: Some(vec![(words, ComparedKind::Text)]),
             is_row_local: false,
             timestamps: Vec::new(),
@@ -80,13 +78,13 @@ impl<'a> Analysis<'a> {
     }
 
     /// The token ranges and names of an expression's columns; `None` unless all belong to instance `i`.
-    fn columns_of(
+    fn columns_of<'c>(
         &self,
         i: TableInstanceId,
-        expression: &AnalyzedExpr<'_>,
+        references: impl Iterator<Item = &'c ColumnRef<'c>>,
     ) -> Option<Vec<(TokenRange, String)>> {
         let mut columns = Vec::new();
-        for column in expression.columns.iter().filter(|c| !self.is_unit(c)) {
+        for column in references.filter(|c| !self.is_unit(c)) {
             if column.binding != Binding::Instance(i) {
                 return None;
             }
@@ -125,17 +123,8 @@ impl<'a> Analysis<'a> {
         condition: &AnalyzedExpr<'_>,
         (part, tokens): (&Expr, TokenRange),
     ) -> Option<PushdownPredicate> {
-        let mut columns = Vec::new();
-        for column in &condition.columns {
-            if tokens.holds(column.tokens?) {
-                let name = column
-                    .name
-                    .last()
-                    .filter(|_| column.binding == Binding::Instance(i))?;
-                columns.push((column.tokens?, name.value.clone()));
-            }
-        }
-        columns.sort_by_key(|(range, _)| range.start);
+        let is_inside = |c: &&ColumnRef<'_>| c.tokens.is_none_or(|own| tokens.holds(own));
+        let columns = self.columns_of(i, condition.columns.iter().filter(is_inside))?;
         let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
         let mut kinds = TypeChecker::new(&table.definition, self.tokens);
         kinds.predicate(part)?;
@@ -160,7 +149,7 @@ impl<'a> Analysis<'a> {
         if !is_self_contained {
             return None;
         }
-        let columns = self.columns_of(i, expression)?;
+        let columns = self.columns_of(i, expression.columns.iter())?;
         let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
         let mut kinds = TypeChecker::new(&table.definition, self.tokens);
         let values = kinds.predicate(expression.expr).map(|()| kinds.values);

@@ -231,6 +231,7 @@ impl<'a> PrivilegeCollector<'a> {
     }
 
     fn show(&mut self, show: &Show) {
+        use sql::show::LocalShow::*;
         match show {
             Show::Table { table } => self.describe(table),
             Show::Database(database) | Show::Routine(database) => {
@@ -238,10 +239,10 @@ impl<'a> PrivilegeCollector<'a> {
                     self.enter(database);
                 }
             }
-            Show::Shards | Show::Instances | Show::DdlJobs | Show::ReshardJobs | Show::GlobalTransactions => {
+            Show::Local(Shards | Instances | DdlJobs | ReshardJobs | GlobalTransactions) => {
                 self.global(Privilege::Process, "viewing cluster state");
             }
-            Show::FromShard { .. } => self.server("viewing the state of a shard's server"),
+            Show::Local(FromShard { .. }) => self.server("viewing the state of a shard's server"),
             // `SHOW EVENTS FROM database` and similar.
             Show::AnyShard => {
                 let behind = |w: &[Token]| {
@@ -256,21 +257,23 @@ impl<'a> PrivilegeCollector<'a> {
                 }
             }
             // These filter out the rows that the user may not see.
-            Show::ShardedTables
-            | Show::GlobalIndexes(_)
-            | Show::ProxySessions
-            | Show::ProcessList { .. }
-            | Show::ProxyStatus
-            | Show::Status { .. }
-            | Show::Unsupported
-            // Transaction ids cannot be guessed.
-            | Show::TransactionStatus(_)
+            Show::Local(
+                ShardedTables
+                | GlobalIndexes(_)
+                | ProxySessions
+                | ProcessList { .. }
+                | ProxyStatus
+                | Status { .. }
+                | Unsupported
+                | Grants { .. }
+                | CreateUser(_)
+                | Diagnostics(_)
+                | Empty(_),
+            )
             | Show::Databases
-            | Show::Grants { .. }
-            | Show::CreateUser(_)
-            | Show::Diagnostics(_)
-            | Show::Empty(_)
             | Show::ServerState(_) => {}
+            // Transaction ids cannot be guessed.
+            Show::Local(TransactionStatus(_)) => {}
         }
     }
 }

@@ -7,7 +7,7 @@
 mod base_columns;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, Block, ColumnRef, Join, QueryId};
+use crate::analyze::block::{AnalyzedExpr, Block, ColumnRef, Join, QueryId};
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::{HasColumn, TableInstanceId};
 use catalog::SameName;
@@ -271,9 +271,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn instance_column(&self, column: &ColumnRef<'a>) -> Option<InstanceColumn<'a>> {
-        let Binding::Instance(i) = column.binding else {
-            return None;
-        };
+        let i = column.instance()?;
         let name = &*column.name.last()?.value;
         // In a subquery, an unqualified name may refer to an item of an outer select list.
         let outer_blocks = self.blocks.iter().filter_map(|b| b.outer_block);

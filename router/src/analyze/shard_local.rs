@@ -186,7 +186,7 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let groups = block
             .group_by
             .iter()
-            .filter_map(|p| self.group_column(block, p));
+            .filter_map(|p| block.resolved(p)?.plain_column());
         !block.has_rollup && self.has_key(groups, sources)
     }
 

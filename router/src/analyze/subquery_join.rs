@@ -2,7 +2,7 @@
 //! the subquery of an IN, EXISTS or scalar comparison.
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding, Block, ColumnRef, ItemKind, Query};
+use crate::analyze::block::{AnalyzedExpr, Block, ColumnRef, ItemKind, Query};
 use crate::analyze::condition::source;
 use crate::analyze::expr_children::is_name;
 use crate::analyze::instance::{Relation, TableInstanceId};
@@ -94,9 +94,7 @@ pub(crate) enum Selectivity {
 impl<'a> Analysis<'a> {
     /// The base table column that a reference resolves to.
     pub(crate) fn base_column(&self, column: &ColumnRef<'a>) -> Option<BaseColumn<'_>> {
-        let Binding::Instance(instance) = column.binding else {
-            return None;
-        };
+        let instance = column.instance()?;
         let table = self.instances[instance].table().filter(|t| !t.is_view())?;
         Some(BaseColumn {
             instance,

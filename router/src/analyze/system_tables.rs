@@ -8,7 +8,7 @@ pub mod virtual_tables;
 
 use crate::parse::tokens::{TablePositions, is_any_word, may_define_cte};
 use sql::cursor::is_op_at;
-use sql::ident::name_of;
+use sql::ident::{name_of, spelling_of};
 use sql::lexer::{Op, Token, TokenKind};
 use std::ops::Range;
 
@@ -21,6 +21,25 @@ pub enum NameRole {
     Plain,
     /// The qualifier of a column.
     ColumnQualifier,
+}
+
+/// A reference to a system table in a query.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SystemTableName<T> {
+    /// Token range of the name.
+    pub tokens: Range<usize>,
+    /// The table that is referenced.
+    pub table: T,
+    /// How the name is used, which decides its replacement text.
+    pub role: NameRole,
+}
+
+impl<T> SystemTableName<T> {
+    /// The unqualified table name, as the query spells it.
+    pub fn spelling(&self, text: &[u8], tokens: &[Token]) -> String {
+        let last = tokens.get(self.tokens.end - 1);
+        last.and_then(|t| spelling_of(text, *t)).unwrap_or_default()
+    }
 }
 
 /// Keywords that may follow a table that has no alias.
@@ -52,13 +71,13 @@ const KEYWORDS_AFTER_TABLE: [&[u8]; 24] = [
 ];
 
 /// Finds the references to those tables of `schema` that `which` recognizes, with `database` as the current
-/// database. Returns the token range, table and role of each; empty unless at least one is a row source.
+/// database. The result is empty unless at least one is a row source.
 pub(crate) fn find_names<T: Copy>(
     (database, schema): (Option<&str>, &str),
     text: &[u8],
     tokens: &[Token],
     which: impl Fn(&str) -> Option<T>,
-) -> Vec<(Range<usize>, T, NameRole)> {
+) -> Vec<SystemTableName<T>> {
     let is_here = database.is_some_and(|d| d.eq_ignore_ascii_case(schema));
     let is_dot = |i: usize| is_op_at(tokens, i, Op::Dot);
     let table = |i: usize| which(&name_of(text, *tokens.get(i)?)?);
@@ -90,12 +109,13 @@ pub(crate) fn find_names<T: Copy>(
         } else {
             NameRole::Plain
         };
-        out.push((i..end, table, role));
+        out.push(SystemTableName {
+            tokens: i..end,
+            table,
+            role,
+        });
     }
-    if out
-        .iter()
-        .all(|(.., role)| *role == NameRole::ColumnQualifier)
-    {
+    if out.iter().all(|n| n.role == NameRole::ColumnQualifier) {
         out.clear();
     }
     out

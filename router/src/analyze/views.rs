@@ -12,7 +12,7 @@ pub(crate) mod updatable;
 pub(crate) use type_loss::TypeLoss;
 
 use super::{Analysis, merging_clause};
-use crate::analyze::block::{Binding, Body, ItemKind};
+use crate::analyze::block::{Binding, Body};
 use crate::analyze::calls::Call;
 use crate::analyze::context::PlanContext;
 use crate::analyze::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
@@ -65,12 +65,9 @@ pub(crate) fn analyzed<T>(
 fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Option<Vec<KeyColumn>> {
     let block = a.blocks.first()?;
     let shown = |i: usize, column: &str| {
-        let items = block.items.iter().zip(&view.columns);
-        let mut items = items.filter_map(|(item, shown)| match &item.kind {
-            ItemKind::Value(expression) => Some((expression.plain_column()?, shown)),
-            _ => None,
-        });
-        items.find_map(|(c, shown)| {
+        let mut items = block.items.iter().zip(&view.columns);
+        items.find_map(|(item, shown)| {
+            let c = item.value()?.plain_column()?;
             let same = c.name.last()?.value.is_name(column);
             (same && c.binding == Binding::Instance(i)).then_some(&shown.name)
         })
@@ -101,13 +98,8 @@ fn view_references(catalog: &Catalog, view: &Table) -> Option<(ReferencedTables,
 
 /// The qualified names in a view's stored query, which include all its tables, whether or not they exist.
 fn qualified_names(catalog: &Catalog, view: &TableName) -> Option<BTreeSet<TableName>> {
-    let text = catalog
-        .tables
-        .get(view)?
-        .definition
-        .view
-        .as_ref()?
-        .as_bytes();
+    let definition = &catalog.tables.get(view)?.definition;
+    let text = definition.view.as_ref()?.as_bytes();
     let flavor = Flavor::default().with_lower_case_names(catalog.lower_case_names);
     let lexed = Lexed::new(text, LexMode::default(), flavor).ok()?;
     let name = |token| sql::ident::name_of(text, token);

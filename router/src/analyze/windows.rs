@@ -2,9 +2,9 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, BlockId, BlockKind, ColumnRef};
-use crate::analyze::expr_children::{Part, first_identifier, parts};
+use crate::analyze::expr_children::{first_identifier, subexpressions};
 use catalog::SameName;
-use sqlparser::ast::{Expr, Ident, NamedWindowExpr, Select, WindowSpec, WindowType};
+use sqlparser::ast::{Expr, Ident, NamedWindowExpr, Select, WindowType};
 
 /// The longest chain of named windows that is followed.
 const NAMES_MAX: usize = 16;
@@ -27,52 +27,34 @@ impl<'a> Analysis<'a> {
             .iter()
             .filter(|e| e.calls.iter().any(|c| self.calls[*c].is_windowed));
         windowed
-            .flat_map(|e| windows(e.expr))
+            .flat_map(|e| subexpressions(e.expr))
+            .filter_map(|e| match e {
+                Expr::Function(f) => f.over.as_ref(),
+                _ => None,
+            })
             .map(columns_of)
             .collect()
     }
-}
-
-/// The windows of an expression, excluding those of its subqueries.
-fn windows(e: &Expr) -> Vec<&WindowType> {
-    let (mut out, mut todo) = (Vec::new(), vec![Part::Expr(e)]);
-    while let Some(part) = todo.pop() {
-        if let Part::Expr(e) = part {
-            if let Expr::Function(f) = e {
-                out.extend(&f.over);
-            }
-            parts(e, &mut todo);
-        }
-    }
-    out
 }
 
 /// The PARTITION BY of a window, or of the named window that it refers to.
 fn partition<'a>(window: &'a WindowType, select: &'a Select) -> Option<&'a [Expr]> {
     let called = |name: &Ident| {
         let mut all = select.named_window.iter();
-        let found = all.find(|w| w.0.value.is_name(&name.value));
-        found.map(|w| &w.1)
+        match &all.find(|w| w.0.value.is_name(&name.value))?.1 {
+            NamedWindowExpr::WindowSpec(spec) => Some(spec),
+            NamedWindowExpr::NamedWindow(_) => None,
+        }
     };
-    let mut spec: &WindowSpec = match window {
+    let mut spec = match window {
         WindowType::WindowSpec(spec) => spec,
-        WindowType::NamedWindow(name) => match called(name)? {
-            NamedWindowExpr::WindowSpec(spec) => spec,
-            NamedWindowExpr::NamedWindow(_) => return None,
-        },
+        WindowType::NamedWindow(name) => called(name)?,
     };
     for _ in 0..NAMES_MAX {
-        let Some(name) = spec
-            .window_name
-            .as_ref()
-            .filter(|_| spec.partition_by.is_empty())
-        else {
-            return Some(&spec.partition_by);
-        };
-        spec = match called(name)? {
-            NamedWindowExpr::WindowSpec(spec) => spec,
-            NamedWindowExpr::NamedWindow(_) => return None,
-        };
+        match &spec.window_name {
+            Some(name) if spec.partition_by.is_empty() => spec = called(name)?,
+            _ => return Some(&spec.partition_by),
+        }
     }
     None
 }

@@ -116,7 +116,7 @@ impl Args<'_> {
     }
 
     /// The bytes of a string literal or string parameter.
-    fn string_of(&self, source: ValueSource) -> Option<Cow<'_, [u8]>> {
+    pub(super) fn string_of(&self, source: ValueSource) -> Option<Cow<'_, [u8]>> {
         match source {
             ValueSource::Literal { token, .. } => {
                 let token = self.tokens.get(token as usize);
@@ -367,7 +367,7 @@ fn hex(raw: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Decodes hexadecimal digits. An odd number of digits has an implied leading zero.
-fn unhex(digits: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn unhex(digits: &[u8]) -> Option<Vec<u8>> {
     let byte = |pair: &[u8]| {
         let add = |high: u8, digit: &u8| Some(high << 4 | char::from(*digit).to_digit(16)? as u8);
         pair.iter().try_fold(0, add)

@@ -64,9 +64,17 @@ impl FilterText {
         Self::with_names(tokens, &[], args)
     }
 
+    /// A condition with its column names unqualified, since they are resolved against one table only.
     fn with_names(tokens: TokenRange, columns: &[(TokenRange, String)], args: &Args<'_>) -> Self {
         let mut out = Self::plain("");
-        out.put(tokens, columns, args);
+        let mut at = tokens.start;
+        for (place, name) in columns {
+            out.excerpt(TokenRange::new(at, place.start), args);
+            out.push_str(&format!(" {} ", quote_name(name)));
+            at = place.end;
+        }
+        out.excerpt(TokenRange::new(at, tokens.end), args);
+        out.params = params_where(args, |at| tokens.holds(at));
         out
     }
 
@@ -103,27 +111,6 @@ impl FilterText {
             text: [b"(", &self.text[..], b") IS NOT TRUE"].concat(),
             params: self.params.clone(),
         }
-    }
-
-    /// Appends a condition with its column names unqualified, since they are resolved against one table only.
-    fn put(&mut self, tokens: TokenRange, columns: &[(TokenRange, String)], args: &Args<'_>) {
-        let (from, to) = (tokens.start, tokens.end);
-        let mut at = from;
-        for (place, name) in columns {
-            self.excerpt(TokenRange::new(at, place.start), args);
-            self.text.push(b' ');
-            self.text.extend_from_slice(quote_name(name).as_bytes());
-            self.text.push(b' ');
-            at = place.end;
-        }
-        self.excerpt(TokenRange::new(at, to), args);
-        let before = args.tokens.get(..from as usize).unwrap_or_default();
-        let is_param = |t: &&sql::Token| t.kind == TokenKind::Param;
-        let first = before.iter().filter(is_param).count();
-        let inside = args.tokens.get(from as usize..to as usize);
-        let count = inside.unwrap_or_default().iter().filter(is_param).count();
-        self.params
-            .extend((first..first + count).filter_map(|n| u16::try_from(n).ok()));
     }
 
     fn excerpt(&mut self, range: TokenRange, args: &Args<'_>) {
@@ -181,7 +168,7 @@ pub(super) fn params_where(args: &Args<'_>, is_wanted: impl Fn(TokenRange) -> bo
     let params = args.tokens.iter().zip(0u32..);
     let params = params
         .filter(|(t, _)| t.kind == TokenKind::Param)
-        .zip(0u16..);
+        .zip(0..=u16::MAX);
     let wanted = params.filter(|((_, at), _)| is_wanted(TokenRange::new(*at, at + 1)));
     wanted.map(|(_, n)| n).collect()
 }

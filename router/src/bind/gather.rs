@@ -23,7 +23,7 @@ use crate::plan::select::gather::{Gather, GatherTable, RowLocation, locking};
 use crate::plan::select::strategy::Strategy;
 use catalog::{ShardId, TableName};
 use errors::ReadError;
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
 // Another connection would block on the session's lock, or miss a temporary sequence that shadows this one.
@@ -88,7 +88,7 @@ impl GatherTableRoute {
     /// the first rows overall suffice.
     fn lookup_source(&self, column: &str) -> String {
         let name = &self.table.name;
-        let table = quote_qualified(&name.database, &name.table);
+        let table = name.quoted();
         match &self.fetches[..] {
             [
                 TableFetch {

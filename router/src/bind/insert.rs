@@ -360,12 +360,7 @@ impl InsertPlan {
     /// True if a shard may receive exactly one row. No ids are generated to find out, because that would
     /// leave a gap before the ids of the staged rows.
     fn may_isolate_row(&self, cx: &RouteContext<'_>, ids: &RowIds) -> bool {
-        let id = self
-            .table
-            .auto_increment
-            .as_ref()
-            .zip(self.table.sharding());
-        if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
+        if ids.generate > 0 && self.key_is_id() {
             return true;
         }
         // An unroutable value may be a NULL that becomes a sharding key.

@@ -119,7 +119,7 @@ impl PartialSelect {
         let named =
             named.map(|(item, name)| [item, &b" AS "[..], quote_name(name).as_bytes()].concat());
         let items = Vec::from_iter(named).join(&b", "[..]);
-        let name = quote_qualified(&table.database, &table.table);
+        let name = table.quoted();
         self.source.replace(
             &format!("{name} AS {}", quote_name(&self.alias)),
             args,

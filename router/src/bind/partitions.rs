@@ -89,7 +89,7 @@ impl InsertPlan {
     }
 
     /// True if the sharding key contains the AUTO_INCREMENT column.
-    fn key_is_id(&self) -> bool {
+    pub(super) fn key_is_id(&self) -> bool {
         let id = self.table.auto_increment.as_ref().map(|a| &a.column);
         let key = self.table.sharding().map_or(&[][..], |s| &s.key);
         id.is_some_and(|id| key.iter().any(|k| k.name.is_name(id)))

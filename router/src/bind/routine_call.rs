@@ -2,7 +2,7 @@
 
 use crate::Refusal;
 use crate::analyze::routine::KeyArgument;
-use crate::bind::args::{Args, ParamRef, StringEncoding};
+use crate::bind::args::{Args, ParamRef, StringEncoding, unhex};
 use crate::bind::row_key::check_write_fence;
 use crate::parse::value_source::ValueSource;
 use crate::plan::Shards;
@@ -106,9 +106,7 @@ fn of_variable(
             Err(_) => ParamRef::Decimal(number.as_bytes()),
         },
         [charset, "x", hex, ..] => {
-            let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-            let decoded: Option<Vec<u8>> = (0..hex.len()).step_by(2).map(byte).collect();
-            bytes = decoded.ok_or(unknown)?;
+            bytes = unhex(hex.as_bytes()).ok_or(unknown)?;
             match charset {
                 "_binary" => ParamRef::Binary(&bytes),
                 "_utf8mb4" | "_utf8mb3" | "_utf8" => ParamRef::Bytes(&bytes),

@@ -5,14 +5,13 @@ use crate::Refusal;
 use crate::analyze::information_schema::{NameFilter, SchemaLookup, TableFilter};
 use crate::analyze::system_tables::table_sizes::{self, SIZE_COLUMNS, TotalSizes};
 use crate::analyze::system_tables::undo_trigger_filter::in_place_of;
-use crate::bind::args::{Args, ParamRef};
+use crate::bind::args::Args;
 use crate::parse::value_source::ValueSource;
 use catalog::definition::{Action, ForeignKey};
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use errors::ReadError;
 use sql::ident::{quote_name, spelling_of};
-use sql::lexer::TokenKind;
 use sql::splice::Splices;
 use sql::{Flavor, Token};
 
@@ -248,14 +247,8 @@ impl SchemaLookup {
         let mut candidates = catalog.native_shards();
         let mut prefer = self.database.clone();
         for table_filter in &self.parts {
-            let databases = table_filter
-                .databases
-                .as_ref()
-                .and_then(|s| self.texts(s, args));
-            let tables = table_filter
-                .tables
-                .as_ref()
-                .and_then(|s| self.texts(s, args));
+            let databases = self.texts(table_filter.databases.as_deref(), args);
+            let tables = self.texts(table_filter.tables.as_deref(), args);
             if let Some([one]) = databases.as_deref() {
                 prefer = Some(one.clone());
             }
@@ -287,7 +280,7 @@ impl SchemaLookup {
         let reads = |p: &&TableFilter| !p.routines && p.name.is_none_or(|own| own == name);
         let parts = Vec::from_iter(self.parts.iter().filter(reads));
         let names = |of: fn(&TableFilter) -> Option<&[ValueSource]>| {
-            let lists = parts.iter().map(|p| self.texts(of(p)?, args));
+            let lists = parts.iter().map(|p| self.texts(of(p), args));
             Some(lists.collect::<Option<Vec<_>>>()?.concat())
         };
         (!parts.is_empty()).then(|| NameFilter {
@@ -297,25 +290,14 @@ impl SchemaLookup {
     }
 
     /// The values as object names; `None` if any is not a plain ASCII string.
-    fn texts(&self, sources: &[ValueSource], args: &Args<'_>) -> Option<Vec<String>> {
-        sources.iter().map(|s| self.text(*s, args)).collect()
+    fn texts(&self, sources: Option<&[ValueSource]>, args: &Args<'_>) -> Option<Vec<String>> {
+        sources?.iter().map(|s| self.text(*s, args)).collect()
     }
 
     fn text(&self, source: ValueSource, args: &Args<'_>) -> Option<String> {
         let bytes = match source {
             ValueSource::Database => return Some(self.database.clone().unwrap_or_default()),
-            ValueSource::Param(n) => match args.params.get(usize::from(n))? {
-                ParamRef::Bytes(b) => b.to_vec(),
-                _ => return None,
-            },
-            ValueSource::Literal { token, .. } => {
-                let t = args
-                    .tokens
-                    .get(token as usize)
-                    .filter(|t| t.kind == TokenKind::Str)?;
-                sql::literal::unescape(args.text.get(t.range())?, args.mode)?.into_owned()
-            }
-            ValueSource::Null | ValueSource::Decoded(_) | ValueSource::Clock(_) => return None,
+            _ => args.string_of(source)?.into_owned(),
         };
         // The server's collation ignores accents and trailing spaces.
         let text = String::from_utf8(bytes).ok().filter(|t| t.is_ascii())?;

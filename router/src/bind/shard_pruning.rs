@@ -7,7 +7,6 @@ use crate::plan::{KeyedTable, Shards};
 use catalog::text::Repertoire;
 use catalog::{KeyType, KeyUsage, KeyValue, ShardId};
 use smallvec::SmallVec;
-use sql::TokenKind;
 use std::cell::OnceCell;
 
 impl KeyedTable {
@@ -158,15 +157,7 @@ impl ImpossibleCondition {
     /// True if no row matches with these values.
     pub(crate) fn holds(self, args: &Args<'_>) -> bool {
         let number = |source| match source {
-            ValueSource::Literal {
-                token,
-                negated: false,
-            } => {
-                let token = args.tokens.get(token as usize)?;
-                let raw = args.text.get(token.range())?;
-                let is_int = token.kind == TokenKind::Int;
-                is_int.then(|| std::str::from_utf8(raw).ok()?.parse::<u64>().ok())?
-            }
+            ValueSource::Literal { .. } => args.count(source),
             _ => None,
         };
         match self {

@@ -1,6 +1,5 @@
 //! Predicates on tokens: keywords, parentheses, and the positions where a table name may stand.
 
-use crate::parse::tokens::is_any_word_at;
 use sql::cursor::{Cursor, is_op_at};
 use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};

@@ -2,6 +2,5 @@
 
 pub mod listing;
 pub(crate) mod local;
-pub(crate) mod server_admin;
 pub(crate) mod set;
 pub(crate) mod show;

@@ -22,13 +22,17 @@ pub(crate) async fn rewrite_query(
     run: Run<'_>,
     warnings: &mut Diagnostics,
 ) -> Result<Vec<u8>, ExecError> {
-    let tables = Vec::from_iter(names.iter().map(|n| n.table(run.text, &run.lexed.tokens)));
+    let tables = Vec::from_iter(
+        names
+            .iter()
+            .map(|n| n.spelling(run.text, &run.lexed.tokens)),
+    );
     let mut queries = BTreeMap::new();
     let mut substitutions = Vec::new();
     for (name, table) in names.iter().zip(&tables) {
-        let qualified = TableName::new(name.kind.schema(), table);
+        let qualified = TableName::new(name.table.schema(), table);
         if !queries.contains_key(&qualified) {
-            let query = table_query(s, (name.kind, &qualified), run, warnings).await?;
+            let query = table_query(s, (name.table, &qualified), run, warnings).await?;
             queries.insert(qualified.clone(), query);
         }
         substitutions.push(Substitution {

@@ -90,12 +90,7 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
         let mut out = Vec::new();
         for item in &block.items {
             match &item.kind {
-                ItemKind::Value(expression) => {
-                    let name = expression
-                        .plain_column()
-                        .and_then(|c| c.name.last().copied());
-                    out.push(item.alias.or(name).map(|n| n.value.clone()));
-                }
+                ItemKind::Value(_) => out.push(item.name().map(String::from)),
                 ItemKind::All => {
                     // `*` lists the common columns of USING and NATURAL joins only once.
                     if block.from.iter().any(FromItem::has_implicit_columns) {

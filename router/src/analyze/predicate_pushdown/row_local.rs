@@ -4,7 +4,7 @@ use super::type_check::has_special_is_null;
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, ColumnRef};
 use crate::analyze::calls::Call;
-use crate::analyze::expr_children::{Part, parts};
+use crate::analyze::expr_children::{column_of, subexpressions, unnested};
 use crate::parse::functions::Effects;
 use catalog::Table;
 use sql::Op;
@@ -20,7 +20,7 @@ impl Analysis<'_> {
     /// True if a condition depends only on the row's values, the session's settings and the time. Views are
     /// excluded: their columns can have more digits and other collations than in a temporary table.
     pub(super) fn is_row_local(&self, expression: &AnalyzedExpr<'_>, table: &Table) -> bool {
-        let mut calls = expression.calls.iter().map(|c| &self.calls[*c]);
+        let mut calls = self.calls_of(expression);
         !table.is_view()
             && calls.all(depends_only_on_arguments)
             && !depends_on_position(expression.expr, table)
@@ -43,33 +43,17 @@ fn depends_only_on_arguments(call: &Call) -> bool {
     besides_clock == Some(Effects::default())
         && !call.is_stored
         && !call.combines_rows()
-        && !is_one_of(&name, &COLUMN_FUNCTIONS)
+        && !is_one_of(name, &COLUMN_FUNCTIONS)
 }
 
 /// True if `e` contains a full-text search, or an IS NULL whose meaning depends on its position.
 fn depends_on_position(e: &Expr, table: &Table) -> bool {
-    let mut todo = vec![Part::Expr(e)];
-    while let Some(Part::Expr(e)) = todo.pop() {
-        match e {
-            Expr::MatchAgainst { .. } => return true,
-            Expr::IsNull(of) | Expr::IsNotNull(of) | Expr::IsUnknown(of) => {
-                let column = name(of).and_then(|n| table.definition.column(n));
-                if column.is_some_and(has_special_is_null) {
-                    return true;
-                }
-            }
-            _ => {}
+    subexpressions(e).into_iter().any(|e| match e {
+        Expr::MatchAgainst { .. } => true,
+        Expr::IsNull(of) | Expr::IsNotNull(of) | Expr::IsUnknown(of) => {
+            let column = column_of(unnested(of)).and_then(|n| table.definition.column(n));
+            column.is_some_and(has_special_is_null)
         }
-        parts(e, &mut todo);
-    }
-    false
-}
-
-fn name(e: &Expr) -> Option<&str> {
-    match e {
-        Expr::Nested(e) => name(e),
-        Expr::Identifier(name) => Some(&name.value),
-        Expr::CompoundIdentifier(parts) => Some(&parts.last()?.value),
-        _ => None,
-    }
+        _ => false,
+    })
 }

@@ -1,6 +1,7 @@
 //! Type-checks predicates that cannot fail or warn because they only compare values of the same type.
 
 use crate::analyze::condition::source;
+use crate::analyze::expr_children::{builtin_name, chain_operands, column_of, plain_arguments};
 use crate::parse::value_source::ValueSource;
 use ComparedKind::{DateTime, Number, Text};
 use catalog::definition::{Column, TableDefinition};
@@ -45,13 +46,20 @@ impl<'s> TypeChecker<'s> {
 
     /// Checks a predicate; `None` if it may fail or warn.
     pub(super) fn predicate(&mut self, e: &Expr) -> Option<()> {
+        use BinaryOperator::*;
         match e {
             Expr::Nested(e)
             | Expr::UnaryOp {
                 op: UnaryOperator::Not,
                 expr: e,
             } => self.predicate(e),
-            Expr::BinaryOp { left, op, right } => self.binary(left, op, right),
+            Expr::BinaryOp { left, op, right } => match op {
+                And | Or => chain_operands(e, op)
+                    .into_iter()
+                    .try_for_each(|operand| self.predicate(operand)),
+                Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => self.same_type(left, [&**right]),
+                _ => None,
+            },
             Expr::InList { expr, list, .. } => self.same_type(expr, list),
             Expr::Between {
                 expr, low, high, ..
@@ -89,32 +97,6 @@ impl<'s> TypeChecker<'s> {
     /// Checks a numeric column that is used as a condition.
     fn flag(&self, e: &Expr) -> Option<()> {
         (kind(self.column(e)?)? == Number).then_some(())
-    }
-
-    fn binary(&mut self, left: &Expr, op: &BinaryOperator, right: &Expr) -> Option<()> {
-        use BinaryOperator::*;
-        match op {
-            And | Or => {
-                // Chains can be long and are left-deep.
-                let (mut todo, mut chain) = (vec![left], vec![right]);
-                while let Some(e) = todo.pop() {
-                    match e {
-                        Expr::BinaryOp {
-                            left,
-                            op: And | Or,
-                            right,
-                        } => {
-                            todo.push(left);
-                            chain.push(right);
-                        }
-                        _ => chain.push(e),
-                    }
-                }
-                chain.into_iter().try_for_each(|e| self.predicate(e))
-            }
-            Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => self.same_type(left, [right]),
-            _ => None,
-        }
     }
 
     /// Checks that all operands have the same type, which at least one of them must have at planning time.
@@ -192,20 +174,15 @@ impl<'s> TypeChecker<'s> {
     }
 
     fn call(&mut self, f: &Function) -> Option<ComparedKind> {
-        let [ObjectNamePart::Identifier(name)] = f.name.0.as_slice() else {
-            return None;
-        };
+        let name = builtin_name(f)?;
         let FunctionArguments::List(list) = &f.args else {
             return None;
         };
-        let plain = name.quote_style.is_none()
-            && f.over.is_none()
+        let plain = f.over.is_none()
             && f.filter.is_none()
             && list.clauses.is_empty()
             && list.duplicate_treatment.is_none();
-        let [FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))] = list.args.as_slice() else {
-            return None;
-        };
+        let [argument] = plain_arguments(f)?;
         let of = kind(self.column(argument)?)?;
         let is = |names: &[&str]| names.iter().any(|n| name.value.eq_ignore_ascii_case(n));
         match of {
@@ -219,12 +196,7 @@ impl<'s> TypeChecker<'s> {
     }
 
     fn column(&self, e: &Expr) -> Option<&'s Column> {
-        let name = match e {
-            Expr::Identifier(name) => name,
-            Expr::CompoundIdentifier(parts) => parts.last()?,
-            _ => return None,
-        };
-        self.definition.column(&name.value)
+        self.definition.column(column_of(e)?)
     }
 }
 

@@ -52,11 +52,8 @@ impl<'a> Analysis<'a> {
         for item in &block.items {
             match &item.kind {
                 ItemKind::Value(expression) => {
-                    let own = expression
-                        .plain_column()
-                        .and_then(|c| c.name.last().copied());
                     // An item without an alias is named by its text, which could equal this name.
-                    if item.alias.or(own)?.value.is_name(name) {
+                    if item.name()?.is_name(name) {
                         return self.own_column(block, expression);
                     }
                 }

@@ -173,11 +173,8 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
             match &item.kind {
                 ItemKind::Value(expression) => {
                     let column = expression.plain_column();
-                    let part = column.and_then(|c| Some((c, self.part_of(c, sources)?)));
-                    if let Some((column, part)) = part {
-                        let name = item.alias.or(column.name.last().copied());
-                        out.extend(name.map(|n| (&*n.value, part)));
-                    }
+                    let part = column.and_then(|c| self.part_of(c, sources));
+                    out.extend(item.name().zip(part));
                 }
                 ItemKind::All => out.extend(sources.non_nullable().flat_map(|(_, a)| &a.columns)),
                 ItemKind::AllOf(name) => {

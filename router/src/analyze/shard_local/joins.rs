@@ -190,15 +190,6 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
         let width = sources.first().map_or(0, |sharded| sharded.key.len());
         width > 0 && (0..width).all(|part| parts.contains(&part))
     }
-
-    /// The column that a GROUP BY expression refers to, directly or through an alias.
-    pub(super) fn group_column<'p>(
-        &self,
-        block: &'p Block<'a>,
-        expression: &'p AnalyzedExpr<'a>,
-    ) -> Option<&'p ColumnRef<'a>> {
-        block.resolved(expression)?.plain_column()
-    }
 }
 
 /// True if an outer join preserves rows that every shard has while its nullable side is sharded.

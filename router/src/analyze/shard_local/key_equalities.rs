@@ -2,7 +2,7 @@
 
 use super::LocalityChecker;
 use super::distribution::Distribution;
-use crate::analyze::block::{Binding, Block, ColumnRef};
+use crate::analyze::block::{Block, ColumnRef};
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::key_constraints::KeyColumnRef;
 
@@ -73,9 +73,7 @@ impl<'a> LocalityChecker<'_, 'a> {
     }
 
     pub(super) fn key_column(&self, column: &ColumnRef<'a>) -> Option<KeyColumnRef> {
-        let Binding::Instance(i) = column.binding else {
-            return None;
-        };
+        let i = column.instance()?;
         Some((i, self.part(i, &column.name.last()?.value)?))
     }
 }

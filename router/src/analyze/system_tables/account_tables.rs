@@ -1,9 +1,8 @@
 //! Finds the grant tables, such as `mysql.user`, in a query. They are served from the catalog's users,
 //! because the accounts on a shard belong to the proxies.
 
-use super::{NameRole, find_names};
+use super::{SystemTableName, find_names};
 use sql::lexer::Token;
-use std::ops::Range;
 
 /// An account table of the `mysql` schema or of `information_schema`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,15 +59,7 @@ impl Accounts {
 }
 
 /// A reference to an account table in a query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AccountTable {
-    /// Token range of the name.
-    pub tokens: Range<usize>,
-    /// The table that is referenced.
-    pub table: Accounts,
-    /// How the name is used, which decides its replacement text.
-    pub role: NameRole,
-}
+pub type AccountTable = SystemTableName<Accounts>;
 
 /// All references to account tables in a query; empty unless at least one is a row source.
 pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec<AccountTable> {
@@ -94,18 +85,14 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
         tokens,
         listing,
     ));
-    found.sort_by_key(|(tokens, ..)| tokens.start);
-    let named = |(tokens, table, role)| AccountTable {
-        tokens,
-        table,
-        role,
-    };
-    found.into_iter().map(named).collect()
+    found.sort_by_key(|name| name.tokens.start);
+    found
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analyze::system_tables::NameRole;
     use sql::{Flavor, LexMode, Lexed};
 
     fn of(database: Option<&str>, sql: &str) -> Vec<(String, NameRole)> {

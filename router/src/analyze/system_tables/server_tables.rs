@@ -1,11 +1,10 @@
 //! Finds the system tables that describe the activity of one server. A shard's rows would be misleading, so a
 //! query reads the cluster's sessions instead, or no rows.
 
-use super::{NameRole, find_names};
+use super::{SystemTableName, find_names};
 use crate::analyze::system_tables::table_sizes::has_star;
 use sql::ident::spelling_of;
 use sql::{Flavor, Token};
-use std::ops::Range;
 
 /// A kind of system table that describes one server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,23 +53,7 @@ impl ServerTable {
 }
 
 /// A reference to such a table in a query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ServerTableName {
-    /// Token range of the name.
-    pub tokens: Range<usize>,
-    /// The kind of table.
-    pub kind: ServerTable,
-    /// How the name is used, which decides its replacement text.
-    pub role: NameRole,
-}
-
-impl ServerTableName {
-    /// The unqualified table name, as the query spells it.
-    pub fn table(&self, text: &[u8], tokens: &[Token]) -> String {
-        let last = tokens.get(self.tokens.end - 1);
-        last.and_then(|t| spelling_of(text, *t)).unwrap_or_default()
-    }
-}
+pub type ServerTableName = SystemTableName<ServerTable>;
 
 /// All references to such tables in a query, with `database` as the current database.
 pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec<ServerTableName> {
@@ -80,8 +63,7 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
         let which = |table: &str| kind.includes(table).then_some(kind);
         find_names((database, kind.schema()), text, tokens, which)
     };
-    let found = ServerTable::ALL.into_iter().flat_map(of_kind);
-    Vec::from_iter(found.map(|(tokens, kind, role)| ServerTableName { tokens, kind, role }))
+    ServerTable::ALL.into_iter().flat_map(of_kind).collect()
 }
 
 /// The name for a column of the derived table that replaces a system table. MariaDB names a result column as

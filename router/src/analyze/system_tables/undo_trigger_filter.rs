@@ -1,15 +1,15 @@
 //! Protects the undo triggers on the shards: clients may neither change them nor read their bodies, which
 //! contain the secret of the lock-check bypass.
 
-use super::{NameRole, find_names};
+use super::{NameRole, SystemTableName, find_names};
 use crate::parse::trigger_guard::strip_in_sql;
 use catalog::SameName;
 use errors::PrivilegeError;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
-use sql::ident::{quote_name, spelling_of};
+use sql::ident::quote_name;
 use sql::lexer::Token;
-use sql::{Flavor, Op, Statement};
+use sql::{Flavor, Op, Statement, TokenRange};
 use std::ops::Range;
 
 /// The information_schema table that lists triggers.
@@ -140,18 +140,18 @@ pub(crate) fn in_place_of(
 ) -> Vec<(Range<usize>, String)> {
     let is_it = |name: &str| name.eq_ignore_ascii_case(table).then_some(());
     let found = find_names((database, "information_schema"), text, tokens, is_it);
-    let place = |(range, (), role): (Range<usize>, (), NameRole)| {
-        let (first, last) = (tokens.get(range.start)?, tokens.get(range.end - 1)?);
+    let place = |name: SystemTableName<()>| {
+        let range = TokenRange::new(name.tokens.start as u32, name.tokens.end as u32);
         // Aliases may be case-sensitive, so the spelling is preserved.
-        let own = quote_name(&spelling_of(text, *last)?);
-        let with = match role {
+        let own = quote_name(&name.spelling(text, tokens));
+        let with = match name.role {
             NameRole::ColumnQualifier => own,
             NameRole::Aliased => query.to_string(),
             NameRole::Plain => format!("{query} AS {own}"),
         };
-        Some((first.start as usize..last.end as usize, with))
+        (range.bytes(tokens), with)
     };
-    found.into_iter().filter_map(place).collect()
+    found.into_iter().map(place).collect()
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! Finds the virtual tables of the database `shardwright` in a query. They are served from the proxies'
 //! state.
 
-use super::{NameRole, find_names};
+use super::{SystemTableName, find_names};
 use crate::parse::tokens::is_word;
 use catalog::Catalog;
 use catalog::user::VIRTUAL_DATABASE;
 use sql::lexer::Token;
-use std::ops::Range;
 
 /// A virtual table of the database `shardwright`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,15 +84,7 @@ pub struct VirtualListing {
 }
 
 /// A reference to a virtual table in a query.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VirtualName {
-    /// Token range of the name.
-    pub tokens: Range<usize>,
-    /// The table that is referenced.
-    pub table: VirtualTable,
-    /// How the name is used, which decides its replacement text.
-    pub role: NameRole,
-}
+pub type VirtualName = SystemTableName<VirtualTable>;
 
 /// True if `database` is the virtual database. A real database of that name, created before the name was
 /// reserved, takes precedence.
@@ -124,11 +115,5 @@ pub(crate) fn find(
         return Vec::new();
     }
     let database = is_current.then_some(VIRTUAL_DATABASE);
-    let found = find_names((database, VIRTUAL_DATABASE), text, tokens, table);
-    let named = |(tokens, table, role)| VirtualName {
-        tokens,
-        table,
-        role,
-    };
-    found.into_iter().map(named).collect()
+    find_names((database, VIRTUAL_DATABASE), text, tokens, table)
 }

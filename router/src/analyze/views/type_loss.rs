@@ -4,10 +4,12 @@
 
 use super::{analyzed, divides, is_materialized};
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Binding};
+use crate::analyze::block::AnalyzedExpr;
 use crate::analyze::context::PlanContext;
+use crate::analyze::expr_children::unnested;
 use catalog::definition::Column;
 use catalog::{SameName, Table};
+use sql::ident::is_one_of;
 use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 
 /// What a view column loses in a temporary table.
@@ -80,9 +82,7 @@ impl TypeLoss {
     fn is_lost_of(self, ctx: PlanContext<'_>, a: &Analysis<'_>, item: &AnalyzedExpr<'_>) -> bool {
         if let Some(column) = item.plain_column() {
             let base_column = || {
-                let Binding::Instance(i) = column.binding else {
-                    return None;
-                };
+                let i = column.instance()?;
                 let (table, name) = (a.instances[i].table()?, &column.name.last()?.value);
                 let mut columns = table.definition.columns.iter();
                 let at = columns.position(|c| c.name.is_name(name))?;
@@ -90,10 +90,7 @@ impl TypeLoss {
             };
             return base_column().unwrap_or(self != TypeLoss::Number);
         }
-        let mut expr = item.expr;
-        while let Expr::Nested(inner) = expr {
-            expr = inner;
-        }
+        let expr = unnested(item.expr);
         match self {
             TypeLoss::Quotient => true,
             TypeLoss::Fraction => !calls(expr, &["round", "truncate", "floor", "ceiling"]),
@@ -107,10 +104,7 @@ impl TypeLoss {
 
 fn calls(expr: &Expr, names: &[&str]) -> bool {
     match expr {
-        Expr::Function(f) => {
-            let name = f.name.to_string();
-            names.iter().any(|n| name.eq_ignore_ascii_case(n))
-        }
+        Expr::Function(f) => is_one_of(&f.name.to_string(), names),
         Expr::Floor { .. } => names.contains(&"floor"),
         _ => false,
     }

@@ -7,7 +7,7 @@
 use super::analyzed;
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{Binding, BlockKind, ItemKind};
+use crate::analyze::block::{Binding, BlockKind};
 use crate::analyze::context::PlanContext;
 use crate::analyze::dml::changed_columns;
 use crate::analyze::read_dependencies::changes_one_row;
@@ -65,10 +65,7 @@ impl UpdatableView {
         };
         let table = instance.table().filter(|t| !t.is_view())?;
         let shown = block.items.iter().map(|item| {
-            let ItemKind::Value(expression) = &item.kind else {
-                return None;
-            };
-            let column = expression.plain_column();
+            let column = item.value()?.plain_column();
             let column = column.filter(|c| c.binding == Binding::Instance(0))?;
             table.definition.column(&column.name.last()?.value).cloned()
         });

@@ -4,7 +4,7 @@
 //! hours both comparisons agree.
 
 use super::GatherTableRoute;
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_name;
 
 /// Clocks are set back by less than this, and at most once within it.
 const DAY_SECONDS: u32 = 86_400;
@@ -20,10 +20,7 @@ impl GatherTableRoute {
             return None;
         }
         let name = &self.table.name;
-        let (table, any) = (
-            quote_qualified(&name.database, &name.table),
-            any.join(" OR "),
-        );
+        let (table, any) = (name.quoted(), any.join(" OR "));
         Some(format!("SELECT 1 FROM {table} WHERE {any} LIMIT 1"))
     }
 }

@@ -6,7 +6,7 @@ use crate::bind::filter::FilterText;
 use crate::bind::gather::fetch::{order_and_limit, rows_of};
 use crate::plan::select::gather::leading_table::LeadingPlan;
 use catalog::TableName;
-use sql::ident::{quote_name, quote_qualified};
+use sql::ident::quote_name;
 
 /// If LIMIT plus OFFSET exceeds this, all rows are fetched at once.
 const WANTED_MAX: u64 = 10_000;
@@ -85,7 +85,7 @@ impl LeadingRoute {
     /// that many, so they are the first rows overall.
     pub fn first_keys(&self, rows: u64) -> String {
         let LeadingPlan { key, table, .. } = &self.plan;
-        let table = quote_qualified(&table.database, &table.table);
+        let table = table.quoted();
         let (alias, first) = (quote_name(&self.plan.alias), self.plan.first(rows));
         format!("SELECT {key} FROM {table} AS {alias} {first}")
     }

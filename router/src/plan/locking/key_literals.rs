@@ -1,6 +1,7 @@
 //! Identifies rows by their key values for a follow-up statement. The server that reads a row also formats
 //! the literals, so they compare equal to the stored values.
 
+use crate::analyze::instance::primary_key;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 
@@ -44,8 +45,7 @@ impl KeyLiterals {
 
     /// The literals of a table's primary key; `None` if it has no usable one.
     pub(crate) fn of_primary_key(alias: &str, definition: &TableDefinition) -> Option<Self> {
-        let mut keys = definition.unique_keys.iter();
-        let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty())?;
+        let primary = primary_key(definition)?;
         let columns = primary.columns.iter().map(|c| definition.column(c));
         Self::of(alias, &columns.collect::<Option<Vec<_>>>()?)
     }

@@ -31,10 +31,7 @@ impl<'a> Planner<'a> {
             locks.is_none_or(|locks| locks[i].is_some_and(|lock| lock.is_exclusive))
         };
         let is_locked = |table: &Table| {
-            understood.is_none_or(|a| {
-                let is_use = |i: &usize| a.instances[*i].table().is_some_and(|t| t.id == table.id);
-                (0..a.instances.len()).filter(is_use).any(is_exclusive)
-            })
+            understood.is_none_or(|a| a.instances_of(table.id).into_iter().any(is_exclusive))
         };
         let mut tables = self.names.tables.iter();
         tables.find(|t| reads_reference_table(catalog, t) && is_locked(t))

@@ -203,15 +203,20 @@ impl Planner<'_> {
     }
 
     fn forward(self, statement: &Statement, target: Target) -> Plan {
-        Plan::Query(QueryPlan {
-            access: access_of(statement, self.flags),
+        Plan::Query(self.query_plan(access_of(statement, self.flags), target))
+    }
+
+    /// A plan that sends the statement to `target`, without cross-shard strategies.
+    pub(crate) fn query_plan(self, access: Access, target: Target) -> QueryPlan {
+        QueryPlan {
+            access,
             target,
             flags: self.flags,
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
             lookup: None,
             cross_shard: None,
-        })
+        }
     }
 
     /// Adds the cross-shard strategies to a query's plan.
@@ -223,27 +228,22 @@ impl Planner<'_> {
     ) -> Result<Plan, Refusal> {
         match planned {
             Ok(Plan::Query(f)) => {
-                let (keyed, why) = match &f.target {
-                    Target::Keyed {
-                        tables,
-                        obstacle: Some(why),
-                        ..
-                    } => (tables.clone(), why.to_string()),
-                    Target::Keyed {
-                        tables,
-                        unsharded_on: Some(_),
-                        ..
-                    } => (tables.clone(), Obstacle::UnshardedTable.to_string()),
-                    _ => return Ok(Plan::Query(f)),
+                let Target::Keyed {
+                    tables,
+                    unsharded_on,
+                    obstacle,
+                    ..
+                } = &f.target
+                else {
+                    return Ok(Plan::Query(f));
                 };
-                let is_sharded_only = matches!(
-                    &f.target,
-                    Target::Keyed {
-                        unsharded_on: None,
-                        ..
-                    }
-                );
-                let gather = self.gather(keyed, analysis.as_deref(), why);
+                let is_sharded_only = unsharded_on.is_none();
+                let why = match obstacle {
+                    Some(why) => why.to_string(),
+                    None if is_sharded_only => return Ok(Plan::Query(f)),
+                    None => Obstacle::UnshardedTable.to_string(),
+                };
+                let gather = self.gather(tables.clone(), analysis.as_deref(), why);
                 let read =
                     analysis.map(|a| self.read_plan(a, gather.as_ref().ok(), is_sharded_only));
                 let cross_shard = Some(Box::new(CrossShardPlan {
@@ -266,9 +266,7 @@ impl Planner<'_> {
                     Cause::Read(ReadError::CrossShardView { .. })
                 );
                 let gather = gather.map_err(|own| if of_view { own } else { refusal })?;
-                let Plan::Query(f) = self.forward(statement, Target::Gathered) else {
-                    return Err(no_shards());
-                };
+                let f = self.query_plan(access_of(statement, self.flags), Target::Gathered);
                 let read = analysis
                     .filter(|_| is_understood)
                     .map(|a| self.read_plan(a, Some(&gather), false));
@@ -488,8 +486,7 @@ impl Planner<'_> {
             return Err(ReadError::FullTextRelevance.into());
         }
         match a.blocks.first().map(|b| b.kind) {
-            Some(BlockKind::Update(u)) => dml::check_update(a, u)?,
-            Some(BlockKind::Delete(d)) => dml::check_delete(a, d)?,
+            Some(BlockKind::Update(_) | BlockKind::Delete(_)) => dml::check_change(a)?,
             _ => {
                 a.check_shape();
                 if self.flags.writes_user_variables || self.counts_on_one_server() {

@@ -30,10 +30,7 @@ pub(crate) fn without(
             let body = body(text, tokens);
             let parsed = sql::parse::parse(text, body, ctx.mode).ok()?;
             let a = Analysis::of(ctx, text, body, &parsed);
-            let is_used = |t: &Table| {
-                let mut used = a.instances.iter().filter_map(|i| i.table());
-                used.any(|u| u.id == t.id)
-            };
+            let is_used = |t: &Table| !a.instances_of(t.id).is_empty();
             let is_certain = a.is_understood && a.doubt.is_none() && a.refusal.is_none();
             is_certain.then(|| names.only(ctx.catalog, |t| !is_cross_shard_view(t) || is_used(t)))
         }

@@ -3,7 +3,7 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::plan::query_plan::CrossShardPlan;
-use crate::plan::{Access, Plan, Planner, QueryPlan, Target};
+use crate::plan::{Access, Plan, Planner, Target};
 use errors::Obstacle;
 use sql::{Lexed, Statement};
 
@@ -28,33 +28,20 @@ impl Planner<'_> {
         if a.refusal.is_some() {
             return None;
         }
-        let target = match self.analyzed(&Statement::Do, &mut a).ok()? {
-            Plan::Query(QueryPlan {
-                target:
-                    Target::Keyed {
-                        tables,
-                        unsharded_on,
-                        ..
-                    },
+        let mut plan = self.analyzed(&Statement::Do, &mut a).ok()?;
+        if let Plan::Query(query) = &mut plan
+            && let Target::Keyed {
+                obstacle,
+                impossible,
                 ..
-            }) => Target::Keyed {
-                tables,
-                unsharded_on,
-                obstacle: Some(Obstacle::Clause {
-                    clause: "subqueries",
-                }),
-                impossible: None,
-            },
-            plan => return Some(plan),
-        };
-        Some(Plan::Query(QueryPlan {
-            access: Access::LockingRead,
-            target,
-            flags: self.flags,
-            tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
-            pin: None,
-            lookup: None,
-            cross_shard: Some(Box::new(CrossShardPlan::refused(refusal))),
-        }))
+            } = &mut query.target
+        {
+            let clause = "subqueries";
+            *obstacle = Some(Obstacle::Clause { clause });
+            *impossible = None;
+            query.access = Access::LockingRead;
+            query.cross_shard = Some(Box::new(CrossShardPlan::refused(refusal)));
+        }
+        Some(plan)
     }
 }

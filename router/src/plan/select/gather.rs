@@ -39,7 +39,7 @@ use leading_table::LeadingPlan;
 use reopen::avoid_reopen;
 use sql::cursor::is_op_at;
 use sql::ident::name_of;
-use sql::{Lexed, Op, TokenKind};
+use sql::{Lexed, Op};
 use std::sync::Arc;
 use tie_breakers::TieBreakers;
 use transfer_encoding::TransferEncoding;

@@ -75,12 +75,7 @@ impl Planner<'_> {
         let mut candidates = Vec::from_iter(blocks.filter(|p| !(has_few && is_linked(p))));
         // The largest fragments come first, and exclude those within them.
         candidates.sort_by_key(|p| p.source.tokens().start);
-        let is_large = |i: &usize| {
-            a.instances[*i]
-                .table()
-                .is_some_and(|t| Some(t.id) == large_table)
-        };
-        let large = (0..a.instances.len()).filter(is_large);
+        let large = large_table.into_iter().flat_map(|t| a.instances_of(t));
         candidates.extend(large.filter_map(|i| PartialPlanner::table(a, i)));
         let parts = disjoint(candidates.into_iter().filter(|p| self.can_combine(p)));
         let covered = Vec::from_iter(parts.iter().flat_map(|p| &p.instances).copied());

@@ -14,7 +14,7 @@ use sql::lock_tables::LockTables;
 use sql::resolve_transaction::Resolve;
 use sql::set::Assignment;
 use sql::shard_by::RuleStatement;
-use sql::show::{Diagnostics, EmptyListing, Show};
+use sql::show::LocalShow;
 use sql::transaction::Transaction;
 
 /// A statement that the proxy handles instead of forwarding it verbatim.
@@ -61,68 +61,16 @@ pub enum Local {
     ExecutePrepared,
     /// EXECUTE IMMEDIATE; holds the text if it is a literal.
     ExecuteImmediate(Option<String>),
-    /// SHOW SHARDS.
-    ShowShards,
-    /// SHOW INSTANCES.
-    ShowInstances,
-    /// SHOW SHARDED TABLES.
-    ShowShardedTables,
-    /// SHOW GLOBAL INDEXES, of one database or of all.
-    ShowGlobalIndexes(Option<String>),
-    /// SHOW PROXY SESSIONS.
-    ShowProxySessions,
-    /// SHOW PROXY STATUS.
-    ShowProxyStatus,
-    /// SHOW DDL JOBS.
-    ShowDdlJobs,
-    /// SHOW RESHARD JOBS.
-    ShowReshardJobs,
-    /// SHOW UNSUPPORTED.
-    ShowUnsupported,
-    /// SHOW TRANSACTION STATUS; holds the transaction id.
-    ShowTransactionStatus(String),
-    /// SHOW GLOBAL TRANSACTIONS.
-    ShowGlobalTransactions,
-    /// SHOW PROCESSLIST.
-    ShowProcessList {
-        /// FULL: statement texts are not truncated.
-        full: bool,
-    },
-    /// SHOW STATUS.
-    ShowStatus {
-        /// GLOBAL: the status of the servers instead of the session.
-        global: bool,
-        /// Token index of LIKE or WHERE.
-        condition: usize,
-    },
-    /// SHOW GRANTS.
-    ShowGrants {
-        /// The user.
-        of: sql::account::NamedUser,
-        /// The roles whose privileges are included.
-        using: Vec<sql::account::NamedUser>,
-    },
-    /// SHOW CREATE USER.
-    ShowCreateUser(sql::account::NamedUser),
-    /// SHOW ... FROM SHARD: the state of one server.
-    ShowOfShard {
-        /// The keywords after SHOW.
-        what: &'static str,
-        /// The shard name.
-        shard: String,
-    },
+    /// A SHOW whose rows the proxy supplies.
+    Show(LocalShow),
     /// A query on `mysql.user` or `mysql.db`, served from the catalog's users.
     AccountTables(Vec<AccountTable>),
     /// A query on the virtual tables of `shardwright`, served from the proxies' state.
     VirtualTables(Vec<VirtualName>),
     /// A query on system tables that describe one server.
     ServerTables(Vec<ServerTableName>),
-    /// A SHOW of replication state or profiles, which returns no rows and a warning.
-    ShowEmpty(EmptyListing),
     /// SHOW TABLES and similar in the virtual database `shardwright`.
     VirtualListing(VirtualListing),
-    /// SHOW WARNINGS, SHOW ERRORS and their counts.
-    ShowDiagnostics(Diagnostics),
     /// GET DIAGNOSTICS.
     GetDiagnostics(GetDiagnostics),
 }
@@ -170,14 +118,7 @@ impl Local {
             }
             Local::ExecutePrepared => "execute or deallocate a prepared statement".into(),
             Local::ExecuteImmediate(_) => "plan and execute a statement given as a string".into(),
-            Local::ShowUnsupported => "read from the error catalog".to_string(),
-            Local::ShowShards
-            | Local::ShowInstances
-            | Local::ShowShardedTables
-            | Local::ShowGlobalIndexes(_)
-            | Local::ShowCreateUser(_)
-            | Local::ShowDdlJobs
-            | Local::ShowReshardJobs => "read from the catalog".into(),
+            Local::Show(show) => describe_show(show),
             Local::AccountTables(_) => {
                 "read the users from the catalog; a shard evaluates the query".into()
             }
@@ -186,24 +127,7 @@ impl Local {
             }
             Local::VirtualTables(_) => "read virtual tables; a shard evaluates the query".into(),
             Local::ServerTables(_) => "read system tables; a shard evaluates the query".into(),
-            Local::ShowEmpty(_) => "return no rows and a warning".into(),
-            Local::ShowGrants { .. } => "read the grants from the catalog".into(),
-            Local::ShowProxySessions | Local::ShowProcessList { .. } => {
-                "list the sessions of all proxies".into()
-            }
-            Local::ShowTransactionStatus(_) => {
-                "query the coordinator shard of the transaction".into()
-            }
-            Local::ShowGlobalTransactions => "list the prepared branches of every shard".into(),
-            Local::ShowOfShard { what, shard } => format!("query {shard} for its {what}"),
-            Local::ShowStatus { global: true, .. } => {
-                "sum the status counters of all shards".into()
-            }
-            Local::ShowStatus { .. } => "sum the status counters of the session".into(),
-            Local::ShowProxyStatus => "read the counters of the proxy".into(),
-            Local::ShowDiagnostics(_) | Local::GetDiagnostics(_) => {
-                "read the diagnostics area of the session".into()
-            }
+            Local::GetDiagnostics(_) => "read the diagnostics area of the session".into(),
         }
     }
 }
@@ -224,6 +148,25 @@ fn describe_transaction(statement: &Transaction) -> String {
         }
         Transaction::Xa => "XA".into(),
     }
+}
+
+fn describe_show(show: &LocalShow) -> String {
+    use LocalShow::*;
+    String::from(match show {
+        Unsupported => "read from the error catalog",
+        Shards | Instances | ShardedTables | GlobalIndexes(_) | CreateUser(_) | DdlJobs
+        | ReshardJobs => "read from the catalog",
+        Empty(_) => "return no rows and a warning",
+        Grants { .. } => "read the grants from the catalog",
+        ProxySessions | ProcessList { .. } => "list the sessions of all proxies",
+        TransactionStatus(_) => "query the coordinator shard of the transaction",
+        GlobalTransactions => "list the prepared branches of every shard",
+        FromShard { what, shard } => return format!("query {shard} for its {what}"),
+        Status { global: true, .. } => "sum the status counters of all shards",
+        Status { .. } => "sum the status counters of the session",
+        ProxyStatus => "read the counters of the proxy",
+        Diagnostics(_) => "read the diagnostics area of the session",
+    })
 }
 
 fn describe_rule(rule: &RuleStatement) -> String {
@@ -263,30 +206,12 @@ fn assigned(list: &[Assignment]) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-pub(crate) fn account_tables(names: Vec<AccountTable>) -> Plan {
-    plan(Local::AccountTables(names))
-}
-
-pub(crate) fn virtual_tables(names: Vec<VirtualName>) -> Plan {
-    plan(Local::VirtualTables(names))
-}
-
-pub(crate) fn virtual_listing(listing: VirtualListing) -> Plan {
-    plan(Local::VirtualListing(listing))
-}
-
-pub(crate) fn lock_tables(lock: LockTables) -> Plan {
-    plan(Local::LockTables(lock))
-}
-
 /// Plans the statements whose kind alone makes them local.
 pub(crate) fn of(statement: &Statement) -> Plan {
     match statement {
         Statement::Empty => plan(Local::Comment),
         Statement::Flush => plan(Local::Flush),
-        Statement::Transaction(t) if *t == Transaction::Xa => {
-            Plan::Refuse(super::server_admin::xa())
-        }
+        Statement::Transaction(t) if *t == Transaction::Xa => Plan::Refuse(AdminError::Xa.into()),
         Statement::Transaction(t) => plan(Local::Transaction(t.clone())),
         Statement::Use(database) => plan(Local::Use(database.clone())),
         &Statement::Kill { query, ref target } => match target.clone() {
@@ -308,40 +233,6 @@ pub(crate) fn of(statement: &Statement) -> Plan {
     }
 }
 
-/// Plans the SHOW statements that the proxy serves itself; `None` for others.
-pub(crate) fn show(show: &Show) -> Option<Plan> {
-    Some(plan(match show {
-        Show::Shards => Local::ShowShards,
-        Show::Instances => Local::ShowInstances,
-        Show::ShardedTables => Local::ShowShardedTables,
-        Show::GlobalIndexes(database) => Local::ShowGlobalIndexes(database.clone()),
-        Show::ProxySessions => Local::ShowProxySessions,
-        Show::ProxyStatus => Local::ShowProxyStatus,
-        Show::DdlJobs => Local::ShowDdlJobs,
-        Show::ReshardJobs => Local::ShowReshardJobs,
-        Show::Unsupported => Local::ShowUnsupported,
-        Show::TransactionStatus(gid) => Local::ShowTransactionStatus(gid.clone()),
-        Show::GlobalTransactions => Local::ShowGlobalTransactions,
-        Show::ProcessList { full } => Local::ShowProcessList { full: *full },
-        Show::Status { global, condition } => Local::ShowStatus {
-            global: *global,
-            condition: *condition,
-        },
-        Show::Grants { of, using } => Local::ShowGrants {
-            of: of.clone(),
-            using: using.clone(),
-        },
-        Show::CreateUser(of) => Local::ShowCreateUser(of.clone()),
-        Show::Empty(listing) => Local::ShowEmpty(*listing),
-        Show::Diagnostics(asked) => Local::ShowDiagnostics(*asked),
-        Show::FromShard { what, shard } => Local::ShowOfShard {
-            what,
-            shard: shard.clone(),
-        },
-        _ => return None,
-    }))
-}
-
-fn plan(local: Local) -> Plan {
+pub(crate) fn plan(local: Local) -> Plan {
     Plan::Local(Box::new(local))
 }

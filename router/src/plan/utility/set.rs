@@ -1,11 +1,10 @@
 //! Plans SET and SET STATEMENT. Variables are refused by name only; a server validates the values.
 
-use super::server_admin;
 use crate::Refusal;
 use crate::parse::statement_flags::StatementFlags;
 use crate::parse::tokens::is_word;
 use crate::plan::{Local, Plan, Planner};
-use errors::{PrepareError, SettingError};
+use errors::{AdminError, PrepareError, SettingError};
 use sql::ident::name_of;
 use sql::set::{Set, SetTarget};
 use sql::{Op, Token, TokenKind};
@@ -60,7 +59,7 @@ impl Planner<'_> {
                 self.check_head(*at)?;
                 Local::SetStatement(*at)
             }
-            Set::Global(list) if list.is_empty() => return Err(server_admin::set_global()),
+            Set::Global(list) if list.is_empty() => return Err(AdminError::SetGlobal.into()),
             Set::Global(list) => Local::SetGlobal(list.clone()),
         };
         Ok(Plan::Local(Box::new(local)))

@@ -8,11 +8,11 @@ use crate::analyze::system_tables::undo_trigger_filter::is_listing;
 use crate::analyze::system_tables::virtual_tables::{self, VirtualListing};
 use crate::analyze::unknown_call::unknown_call;
 use crate::parse::tokens::{is_any_word, is_word};
-use crate::plan::utility::{local, server_admin};
-use crate::plan::{Access, ListPlan, Plan, Planner, QueryPlan, Target, no_shards};
+use crate::plan::utility::local;
+use crate::plan::{Access, ListPlan, Local, Plan, Planner, Target, no_shards};
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, Placement, ShardId};
-use errors::{ClientError, ReadError, SettingError};
+use errors::{AdminError, ClientError, ReadError, SettingError};
 use sql::ident::name_of;
 use sql::show::Show;
 use sql::{Op, TokenKind};
@@ -22,9 +22,6 @@ impl Planner<'_> {
         self.check_condition()?;
         if self.flags.writes_user_variables {
             return Err(SettingError::NestedAssignment.into());
-        }
-        if let Some(plan) = local::show(show) {
-            return Ok(plan);
         }
         if let Some(plan) = self.virtual_database(show) {
             return plan;
@@ -69,8 +66,12 @@ impl Planner<'_> {
                     database.map(str::to_string),
                 ))
             }
+            Show::Local(show) => Ok(local::plan(Local::Show(show.clone()))),
             Show::Databases => Ok(Plan::Databases(self.default_shard()?)),
-            Show::ServerState(what) => Err(server_admin::state_of_one(what)),
+            Show::ServerState(what) => {
+                let what = what.to_string();
+                Err(AdminError::ServerState { what }.into())
+            }
             Show::AnyShard if self.shows_session_variables() => {
                 Ok(Plan::Variables(self.default_shard()?))
             }
@@ -130,11 +131,11 @@ impl Planner<'_> {
         } else {
             self.tokens.iter().position(starts)
         };
-        Some(Ok(local::virtual_listing(VirtualListing {
+        Some(Ok(local::plan(Local::VirtualListing(VirtualListing {
             columns_of,
             full: says(&[b"FULL"]),
             condition: condition.unwrap_or(self.tokens.len()),
-        })))
+        }))))
     }
 
     /// Refuses subqueries and stored functions in the WHERE of a SHOW, which filters one shard's output. A
@@ -181,16 +182,10 @@ impl Planner<'_> {
     }
 
     fn ask(self, shard: ShardId) -> Result<Plan, Refusal> {
-        Ok(Plan::Query(QueryPlan {
-            access: Access::Describe,
-            target: Target::Fixed(shard),
-            flags: self.flags,
-            // A SHOW names a table but reads none of its rows.
-            tables: Default::default(),
-            pin: None,
-            lookup: None,
-            cross_shard: None,
-        }))
+        let mut plan = self.query_plan(Access::Describe, Target::Fixed(shard));
+        // A SHOW names a table but reads none of its rows.
+        plan.tables.clear();
+        Ok(Plan::Query(plan))
     }
 
     fn list(self, database: Option<&str>) -> Result<Plan, Refusal> {

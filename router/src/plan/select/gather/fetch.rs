@@ -9,7 +9,6 @@ use crate::analyze::limit_pushdown::LimitPushdown;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
 use crate::analyze::semi_join::SemiJoin;
 use catalog::{SameName, Table, TableName};
-use sql::ident::quote_qualified;
 
 /// The maximum number of references to one table whose predicates are combined.
 const USES_MAX: usize = 16;
@@ -43,8 +42,7 @@ impl TableUses {
         table: &Table,
         beyond_limit: bool,
     ) -> Option<Self> {
-        let is_use = |i: &usize| a.instances[*i].table().is_some_and(|t| t.id == table.id);
-        let instances: Vec<_> = (0..a.instances.len()).filter(is_use).collect();
+        let instances = a.instances_of(table.id);
         if instances.len() > USES_MAX || !a.is_understood || a.doubt.is_some() {
             return None;
         }
@@ -112,7 +110,7 @@ impl TableUses {
             .iter_mut()
             .filter(|u| u.links.is_empty() && u.first.is_none() && !u.is_in_view)
         {
-            let name = quote_qualified(&table.database, &table.table);
+            let name = table.quoted();
             own.distinct = a.distinct_pushdown(own.instance).map(|rows| (rows, name));
         }
     }

@@ -50,22 +50,15 @@ impl Planner<'_> {
         // A view would read the same temporary tables, but need different rows.
         let has_view = self.names.tables.iter().any(|t| self.is_computed(t));
         let a = analysis.filter(|_| !has_view).ok_or(NOT_PUSHED_DOWN)?;
-        let id = |i: usize| {
-            a.instances[i]
-                .table()
-                .filter(|t| !t.is_view())
-                .map(|t| t.id)
-        };
-        let instances = 0..a.instances.len();
         let is_alone = |i: &usize| {
-            id(*i).is_some() && instances.clone().filter(|o| id(*o) == id(*i)).count() == 1
+            let table = a.instances[*i].table();
+            table.is_some_and(|t| !t.is_view() && a.instances_of(t.id).len() == 1)
         };
         let inside = |r: &PushdownPredicate| {
             let places = r.tokens.start as usize..r.tokens.end as usize;
             count(a.tokens.get(places).unwrap_or_default())
         };
-        let sent = instances
-            .clone()
+        let sent = (0..a.instances.len())
             .filter(is_alone)
             .flat_map(|i| a.pushdown_predicates(i));
         let first = self.tokens.first();

@@ -3,7 +3,6 @@
 
 use crate::analyze::Analysis;
 use crate::analyze::leading_table::LeadingTable;
-use crate::analyze::limit_pushdown::LimitPushdown;
 use crate::parse::statement_flags::StoredCalls;
 use crate::plan::Planner;
 use crate::plan::locking::key_literals::KeyLiterals;
@@ -41,16 +40,9 @@ impl Planner<'_> {
         let of = a.leading_table().filter(|_| is_repeatable && is_same)?;
         let instance = &a.instances[of.instance];
         let (table, alias) = (instance.table()?, instance.alias.clone());
-        let mut keys = table.definition.unique_keys.iter();
-        let primary = keys.find(|k| k.name == "PRIMARY")?;
-        let mut total_order = of.first.order.clone();
-        // Match the order of an index that is scanned in this direction.
-        let is_descending = total_order.last().is_some_and(|(_, d)| *d);
-        for column in &primary.columns {
-            if total_order.iter().all(|(c, _)| c != column) {
-                total_order.push((column.clone(), is_descending));
-            }
-        }
+        let mut total = of.first.clone();
+        total.break_ties(&table.definition);
+        let total_order = total.order;
         let is_ascii = total_order.iter().all(|(c, _)| c.is_ascii());
         let key = KeyLiterals::of_primary_key(&alias, &table.definition).filter(|_| is_ascii)?;
         Some(LeadingPlan {
@@ -60,12 +52,5 @@ impl Planner<'_> {
             total_order,
             key: key.expression,
         })
-    }
-}
-
-impl LeadingPlan {
-    /// The order and limit of the leading table.
-    pub(super) fn limit_mut(&mut self) -> &mut LimitPushdown {
-        &mut self.of.first
     }
 }

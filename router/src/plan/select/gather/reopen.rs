@@ -4,13 +4,13 @@
 mod cte;
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{BlockId, BlockKind, QueryId, QueryPosition};
+use crate::analyze::block::BlockKind;
 use crate::analyze::context::PlanContext;
 use crate::analyze::instance::TableInstance;
 use crate::parse::trailing_clauses;
 use catalog::TableName;
 use sql::cursor::is_op_at;
-use sql::ident::{name_of, quote_name, quote_qualified, spelling_of};
+use sql::ident::{is_one_of, name_of, quote_name, quote_qualified, spelling_of};
 use sql::splice::Splices;
 use sql::{Lexed, Op, Token, TokenKind, TokenRange};
 
@@ -156,9 +156,8 @@ impl ReopenRewriter<'_, '_> {
         }
         let word = token(at + 1).and_then(|t| self.text.get(t.range()));
         let hints = ["USE", "FORCE", "IGNORE", "PARTITION"];
-        let is_hint = |w: &[u8]| hints.iter().any(|h| w.eq_ignore_ascii_case(h.as_bytes()));
         let alias = match word {
-            Some(word) if !is_hint(word) => String::new(),
+            Some(word) if !is_one_of(word, &hints) => String::new(),
             _ => format!(" AS {}", quote_name(&name)),
         };
         let range = TokenRange::new(place.start, at + 1).bytes(self.a.tokens);
@@ -175,8 +174,7 @@ impl ReopenRewriter<'_, '_> {
         let items = self.a.blocks.iter().flat_map(|b| &b.items);
         for item in items.filter(|i| i.alias.is_none()) {
             let Some(place) = item.tokens else { continue };
-            let holds = |r: &TokenRange| place.start <= r.start && r.end <= place.end;
-            if !renamed.iter().any(holds) {
+            if !renamed.iter().any(|r| place.holds(*r)) {
                 continue;
             }
             let range = place.bytes(self.a.tokens);
@@ -192,48 +190,14 @@ impl ReopenRewriter<'_, '_> {
         }
         Ok(())
     }
-
-    /// The queries that enclose a block, innermost first.
-    fn around(&self, block: BlockId) -> impl Iterator<Item = QueryId> {
-        let mut next = self.a.blocks.get(block).and_then(|b| b.query);
-        std::iter::from_fn(move || {
-            let query = next?;
-            next = self.outside(query);
-            Some(query)
-        })
-    }
-
-    /// The query that directly encloses `query`.
-    fn outside(&self, query: QueryId) -> Option<QueryId> {
-        let of_block = |b: BlockId| self.a.blocks.get(b).and_then(|b| b.query);
-        match self.a.queries.get(query)?.position {
-            QueryPosition::Statement => None,
-            QueryPosition::With(q) | QueryPosition::Operand(q) => Some(q),
-            QueryPosition::From(i) => of_block(self.a.instances.get(i)?.block),
-            QueryPosition::Expression(b) => of_block(b?),
-        }
-    }
 }
 
 /// True if MySQL rejects a write to one of `changed` because a subquery reads it (error 1093). Reading it
 /// through a derived table or a CTE is allowed.
 pub(in crate::plan) fn subquery_reads_target(a: &Analysis<'_>, changed: &[&TableName]) -> bool {
-    let uses = ReopenRewriter {
-        a,
-        text: &[],
-        tables: &[],
-    };
     let is_changed = |i: &&TableInstance| i.table().is_some_and(|t| changed.contains(&&t.name));
-    let mut inside = a
-        .instances
-        .iter()
-        .filter(|i| i.block != 0)
-        .filter(is_changed);
-    inside.any(|i| {
-        let place = |q: QueryId| a.queries[q].position;
-        let mut around = uses.around(i.block).map(place);
-        !around.any(|p| matches!(p, QueryPosition::From(_) | QueryPosition::With(_)))
-    })
+    let mut uses = a.instances.iter().filter(is_changed);
+    uses.any(|i| i.block != 0 && !a.is_in_derived_table(&a.blocks[i.block]))
 }
 
 #[cfg(test)]

@@ -69,7 +69,7 @@ impl Gather {
         });
         let uses = self.tables.iter_mut().filter_map(|t| t.uses.as_mut());
         let limits = uses.filter_map(|uses| uses.limit_of(sorted));
-        let leading = self.leading.as_mut().map(|l| l.limit_mut());
+        let leading = self.leading.as_mut().map(|l| &mut l.of.first);
         limits
             .chain(leading)
             .for_each(|limit| *limit = total.clone());

@@ -3,9 +3,7 @@
 
 use crate::Refusal;
 use crate::analyze::Analysis;
-use crate::analyze::block::{
-    AnalyzedExpr, Binding, Block, Body, ColumnRef, ItemKind, Query, QueryPosition,
-};
+use crate::analyze::block::{AnalyzedExpr, Binding, Block, Body, ColumnRef, Query, QueryPosition};
 use crate::analyze::context::PlanContext;
 use crate::analyze::table_references::referenced_tables;
 use crate::analyze::views::{self, TypeLoss};
@@ -104,12 +102,6 @@ impl Planner<'_> {
         let in_blocks = blocks.find_map(|b| uses.by_name(b).or_else(|| uses.by_star(b)));
         in_blocks.or_else(|| a.queries.iter().find_map(|q| uses.in_order(q)))
     }
-
-    fn is_under_exists(self, a: &Analysis<'_>, block: &Block<'_>) -> bool {
-        let query = block.query.and_then(|q| a.queries[q].tokens);
-        let before = query.and_then(|q| self.tokens.get((q.start as usize).checked_sub(2)?));
-        before.is_some_and(|t| is_word(self.text, *t, b"EXISTS"))
-    }
 }
 
 /// Finds where a statement uses columns that lose information.
@@ -128,9 +120,7 @@ impl LossChecker<'_, '_> {
             Binding::Item(n) => b.value(n)?.plain_column()?,
             _ => c,
         };
-        let Binding::Instance(i) = c.binding else {
-            return None;
-        };
+        let i = c.instance()?;
         let name = &c.name.last()?.value;
         let found = self.lossy_columns[i]
             .iter()
@@ -173,9 +163,7 @@ impl LossChecker<'_, '_> {
 
     fn by_star(&self, b: &Block<'_>) -> Option<TypeLoss> {
         let mut items = b.items.iter();
-        if items.all(|i| matches!(i.kind, ItemKind::Value(_)))
-            || self.planner.is_under_exists(self.a, b)
-        {
+        if items.all(|i| i.value().is_some()) || self.a.is_under_exists(b) {
             return None;
         }
         b.instances.iter().find_map(|i| {

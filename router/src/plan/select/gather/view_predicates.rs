@@ -20,8 +20,7 @@ impl Planner<'_> {
         a: &Analysis<'_>,
         view: &Table,
     ) -> Option<BTreeMap<TableId, TableUses>> {
-        let is_view = |i: &usize| a.instances[*i].table().is_some_and(|t| t.id == view.id);
-        let [instance] = Vec::from_iter((0..a.instances.len()).filter(is_view))[..] else {
+        let [instance] = a.instances_of(view.id)[..] else {
             return None;
         };
         if !a.is_exactly_analyzed() || self.flags.locking || self.locks_through_views() {

@@ -138,10 +138,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             planner.add_groups()?;
         } else {
             let query = planner.query;
-            let is_exists = a
-                .outline
-                .as_ref()?
-                .is_word(query.tokens?.start.checked_sub(2)?, &["EXISTS"]);
+            let is_exists = a.is_under_exists(block);
             let items = (0..block.items.len()).map(|n| block.value(n));
             let has_wildcard = items.clone().any(|item| item.is_none());
             let needs_any_row = is_exists && query.order_by.is_empty() && query.offset.is_none();
@@ -256,7 +253,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             return None;
         }
         let (a, mut calls, mut places) = (self.a, Vec::new(), Vec::new());
-        let aggregates = expression.calls.iter().map(|c| &a.calls[*c]);
+        let aggregates = a.calls_of(expression);
         for call in aggregates.filter(|c| c.is_aggregate()) {
             places.push(call.tokens?);
             if call.is_distinct {
@@ -301,9 +298,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
 
     /// Makes the shards group by a column, if its values survive a round trip through a temporary table.
     fn add_column(&mut self, column: &ColumnRef<'a>, role: ColumnRole) -> Option<()> {
-        let Binding::Instance(i) = column.binding else {
-            return None;
-        };
+        let i = column.instance()?;
         let own_name = &column.name.last().filter(|_| self.own.contains(&i))?.value;
         let is_text = match (self.stored_column(column), self.values.origin(column)?) {
             (Some((_, stored)), _) => is_text_group(stored, role)?,
@@ -372,7 +367,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
         if !aggregates.iter().any(|a| a.function == "AVG") {
             return true;
         }
-        let calls = expression.calls.iter().map(|c| &self.a.calls[*c]);
+        let calls = self.a.calls_of(expression);
         let mut others = calls.filter(|c| !c.is_aggregate());
         let is_decimal = |c: &Call| DECIMAL.iter().any(|d| c.name.eq_ignore_ascii_case(d));
         let Some(range) = expression.tokens else {

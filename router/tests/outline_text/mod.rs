@@ -1,14 +1,13 @@
-//! Renders an analysis as text for tests and debugging: queries, blocks and expressions with their
-//! references.
+//! Renders an analysis as text: queries, blocks and expressions with their references.
 
-use crate::analyze::Analysis;
-use crate::analyze::block::*;
-use crate::analyze::instance::{Relation, TableInstanceId};
+use router::analyze::Analysis;
+use router::analyze::block::*;
+use router::analyze::instance::{Relation, TableInstanceId};
 use sql::TokenRange;
 use std::fmt::Write;
 
 /// Renders the queries and blocks of an analysis, one element per line.
-pub fn outline_text(a: &Analysis<'_>, text: &str) -> String {
+pub(crate) fn outline_text(a: &Analysis<'_>, text: &str) -> String {
     let mut out = Text {
         a,
         text,
