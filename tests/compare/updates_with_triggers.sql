@@ -70,12 +70,4 @@ CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'
 UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY id
--- Without gap locks, the rows of a reference table are found once for all shards
-CREATE TABLE r (id INT NOT NULL PRIMARY KEY, y INT, was INT) COMMENT 'shard by reference'
-INSERT INTO r VALUES (1, 1, NULL), (2, 2, NULL), (3, 3, NULL)
-refused on mysql: CREATE TRIGGER remembers BEFORE UPDATE ON r FOR EACH ROW SET NEW.was = OLD.y
-SET TRANSACTION ISOLATION LEVEL READ COMMITTED
-UPDATE r SET y = y + 1 WHERE y > 1
-UPDATE r JOIN o ON o.g = r.id SET y = y * 2 WHERE o.id < 3
-SELECT o.id, r.* FROM o, r ORDER BY 1, 2
 SET timestamp = DEFAULT

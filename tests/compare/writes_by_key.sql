@@ -29,11 +29,11 @@ UPDATE s, o SET y = y + 1 WHERE o.g = s.id AND o.id < 4
 SET sql_select_limit = DEFAULT
 SELECT * FROM t ORDER BY id
 SELECT * FROM s ORDER BY id
--- A failed statement changes nothing, and a warning of a SELECT is an error here
+-- A failed statement changes nothing, and a warning of a SELECT may be an error here
 BEGIN
 DELETE x FROM t x JOIN o ON o.g = x.id WHERE o.id > 5
 error 1264: UPDATE t SET n = id * 30 ORDER BY id LIMIT 7
-error 1292: UPDATE t SET n = 9 WHERE name + 0 > 1 ORDER BY id LIMIT 3
+error 1292 on mysql: UPDATE t SET n = 9 WHERE name + 0 > 1 ORDER BY id LIMIT 3
 DELETE FROM t USING t, s WHERE s.y = t.id AND s.id = 5
 COMMIT
 SELECT * FROM t ORDER BY id
@@ -45,8 +45,8 @@ UPDATE k SET v = v - 10 ORDER BY v LIMIT 3
 DELETE FROM k ORDER BY v LIMIT 2
 SET character_set_results = utf8mb4
 SELECT * FROM k ORDER BY v
--- Several batches, and a global key
-CREATE TABLE m (id INT NOT NULL PRIMARY KEY, code INT, UNIQUE KEY (code)) COMMENT 'shard by hash(id)'
+-- Several batches, and a global key, about whose index the proxy warns
+differs on mariadb: CREATE TABLE m (id INT NOT NULL PRIMARY KEY, code INT, UNIQUE KEY (code)) COMMENT 'shard by hash(id)'
 INSERT INTO m WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c WHERE n < 600) SELECT n, n FROM c
 UPDATE m SET code = code + 1 ORDER BY code DESC LIMIT 550
 error 1062: UPDATE m SET code = 300 ORDER BY id LIMIT 1

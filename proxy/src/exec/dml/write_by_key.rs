@@ -15,7 +15,7 @@ use crate::exec::transaction::cross_shard_write::{
 };
 use crate::session::settings::is_on;
 use crate::session::{ExecError, Session};
-use catalog::{Placement, ShardId};
+use catalog::ShardId;
 use errors::TransactionError;
 use router::bind::insert::split::Param;
 use router::bind::write_by_key::WriteByKeyRoute;
@@ -129,15 +129,8 @@ async fn write_rows(
         let batch = first..rows.len().min(first + VALUES_MAX);
         let mut positions = BTreeMap::<ShardId, Vec<usize>>::new();
         let mut located = Vec::new();
-        if rows.is_empty() {
-            positions.insert(route.target_shards[0], Vec::new());
-        } else if table.sharding().is_none() {
-            positions.extend(
-                route
-                    .target_shards
-                    .iter()
-                    .map(|shard| (*shard, batch.clone().collect())),
-            );
+        if rows.is_empty() || table.sharding().is_none() {
+            positions.insert(route.target_shards[0], batch.clone().collect());
         } else {
             located = cx.locate(s, &rows[batch.clone()]).await?;
             for (row, position) in located.iter().zip(batch.clone()) {
@@ -197,7 +190,7 @@ fn batch_write(
             .iter()
             .map(|(shard, own)| (*shard, request(own)))
             .collect(),
-        replicated: route.target.keys.table.placement == Placement::Reference,
+        replicated: false,
         insert_id: None,
         flags: run.plan.flags,
         inserts: None,

@@ -72,7 +72,7 @@ impl Planner<'_> {
         let is_ordered = !block.order_by.is_empty() || block.limit.is_some();
         if staged.ignores
             || staged.returning
-            || can_stage && table.placement == Placement::Reference
+            || table.placement == Placement::Reference
             || is_joined && (is_ordered || reads_assigned_column(a, block))
             || !self.can_split_write(a)
             || !needs_only_own_row(block, target)
