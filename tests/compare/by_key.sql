@@ -165,6 +165,7 @@ sorted: SELECT p.id, o.uid FROM (SELECT id FROM u) p LEFT JOIN o ON p.id = o.uid
 sorted: SELECT o.uid FROM (SELECT id FROM u WHERE id = 5 UNION SELECT 1 UNION SELECT 2) p JOIN o ON p.id = o.uid
 sorted: SELECT d.id FROM (SELECT id FROM u UNION ALL SELECT id FROM o) d WHERE d.id = 1
 sorted: SELECT c.g FROM (SELECT id FROM u WHERE id = 5) a RIGHT JOIN (SELECT 1 AS id UNION SELECT 2) b USING (id) JOIN u c USING (id)
+SELECT COUNT(*) FROM (SELECT id FROM (SELECT * FROM u JOIN (SELECT id FROM u) b USING (id)) d LEFT JOIN (SELECT id FROM u WHERE id = 5) e USING (id)) x JOIN o ON o.uid = x.id
 sorted: WITH c AS (SELECT id FROM u) SELECT b.id FROM c a CROSS JOIN c b WHERE a.id = 5
 sorted: WITH c (uid, k) AS (SELECT id, uid FROM o) SELECT k FROM c WHERE uid = 1
 -- Names, functions and numbers that only appear to refer to a sharding key

@@ -29,6 +29,29 @@ pub(super) struct Names {
     instances: Vec<Named>,
     /// The blocks that have an item named by a string literal.
     literal_named_blocks: Vec<BlockId>,
+    common: CommonColumns,
+}
+
+/// The columns that the statement's joins return once for both sides, so that their names are not ambiguous.
+#[derive(Default)]
+struct CommonColumns {
+    using: Vec<String>,
+    has_natural_join: bool,
+}
+
+impl CommonColumns {
+    fn add(&mut self, item: &FromItem<'_>) {
+        let FromItem::Join(join) = item else { return };
+        self.has_natural_join |= join.is_natural;
+        self.using
+            .extend(join.using.iter().map(|c| c.value.clone()));
+        self.add(&join.left);
+        self.add(&join.right);
+    }
+
+    fn may_contain(&self, name: &str) -> bool {
+        self.has_natural_join || self.using.iter().any(|c| is_named(Some(c), name))
+    }
 }
 
 struct Named {
@@ -99,7 +122,12 @@ impl Names {
                 None => known.of_instance(id),
             },
         };
+        let mut common = CommonColumns::default();
+        for item in a.blocks.iter().flat_map(|b| &b.from) {
+            common.add(item);
+        }
         Self {
+            common,
             blocks: a.blocks.iter().map(block).collect(),
             instances: a.instances.iter().enumerate().map(instance).collect(),
             literal_named_blocks: (0..a.blocks.len())
@@ -211,6 +239,10 @@ impl Names {
             let list = nearest.take().unwrap_or(instances);
             let (yes, maybe) = (found(list, HasColumn::Yes), found(list, HasColumn::Maybe));
             match (yes.as_slice(), maybe.is_empty()) {
+                ([_], false) if table.is_none() && self.common.may_contain(&column.value) => {
+                    used.extend(yes.iter().chain(&maybe));
+                    return None;
+                }
                 ([one], _) => {
                     // A table in an inner scope may also have matched.
                     let is_certain = used.iter().all(|u| u == one);
