@@ -158,8 +158,10 @@ pub(crate) fn plan(
     lexed: &mut Lexed,
 ) -> Rc<CachedPlan> {
     complete_key(client, lexed);
-    if client.ddl.filling.is_some() || client.statement.temporary_shard.is_some() {
-        // This session's catalog has a table that other sessions must not see.
+    let has_private_table =
+        client.ddl.filling.is_some() || client.statement.temporary_shard.is_some();
+    // A cached plan must run only with its own catalog, because it keeps the plans of its inputs.
+    if has_private_table || catalog.epoch != worker.epoch() {
         return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
     }
     let cached = worker.plans.borrow_mut().get(&lexed.key);
@@ -173,8 +175,7 @@ pub(crate) fn plan(
         }
     }
     let plan = new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
-    // A plan for a catalog older than the worker's is valid for this execution only.
-    if plan.is_cacheable && catalog.epoch == worker.epoch() {
+    if plan.is_cacheable {
         let bytes = plan.bytes(lexed.tokens.len());
         let mut plans = worker.plans.borrow_mut();
         plans.put(&lexed.key, plan.clone(), bytes);

@@ -294,3 +294,49 @@ async fn pages_of_a_join_neither_repeat_nor_lose_rows() {
         assert_eq!(ids, Vec::from_iter((1..=12).rev()), "{plan} {join}");
     }
 }
+
+#[tokio::test]
+async fn cached_inputs_follow_the_database_the_sql_mode_ordinals_and_ddl() {
+    async fn create(c: &mut Conn, key: &str, shift: u32) {
+        for sql in [
+            format!(
+                "CREATE TABLE t (id INT, a INT, b INT, PRIMARY KEY ({key})) SHARD BY HASH ({key})"
+            ),
+            format!("INSERT INTO t SELECT seq, seq + {shift}, 99 - seq FROM seq_1_to_30"),
+        ] {
+            c.query_drop(sql).await.unwrap();
+        }
+    }
+    async fn check(c: &mut Conn, shift: u32) {
+        for id in 1..=8 {
+            for (ordinal, first) in [(1, id + shift), (2, 20 + shift)] {
+                let sql = format!(
+                    "SELECT id, b FROM t WHERE id IN (SELECT a FROM t WHERE id IN ({id}, 20)) \
+                     ORDER BY {ordinal} LIMIT 1"
+                );
+                let row: Option<(u32, u32)> = c.query_first(&sql).await.unwrap();
+                assert_eq!(row, Some((first, 99 - first)), "{sql}");
+            }
+            let sql = "SELECT y.a FROM t x JOIN t y ON y.id = x.a WHERE x.id = ?";
+            let rows: Vec<u32> = c.exec(sql, (id,)).await.unwrap();
+            assert_eq!(rows, [id + 2 * shift]);
+        }
+    }
+    let (mut c, _) = database().await;
+    let (mut other, _) = database().await;
+    create(&mut c, "id", 1).await;
+    create(&mut other, "a", 2).await;
+    check(&mut c, 1).await;
+    check(&mut other, 2).await;
+    for (mode, id) in [("", 2), ("PIPES_AS_CONCAT", 11)] {
+        c.query_drop(format!("SET sql_mode = '{mode}'"))
+            .await
+            .unwrap();
+        let sql = "SELECT id FROM t WHERE id IN (SELECT a FROM t WHERE id = 1 || 0)";
+        assert_eq!(c.query::<u32, _>(sql).await.unwrap(), [id], "{mode}");
+    }
+    c.query_drop("SET sql_mode = DEFAULT").await.unwrap();
+    c.query_drop("DROP TABLE t").await.unwrap();
+    create(&mut c, "a", 3).await;
+    check(&mut c, 3).await;
+}
