@@ -54,3 +54,9 @@ error 1062: INSERT INTO m VALUES (1000, 601)
 DELETE FROM m ORDER BY id LIMIT 597
 INSERT INTO m VALUES (1000, 300)
 SELECT * FROM m ORDER BY id
+-- A global key stays unique when the primary key changes by itself
+differs on mariadb: CREATE TABLE u (id INT NOT NULL, changed DATETIME NOT NULL DEFAULT '2020-01-01' ON UPDATE CURRENT_TIMESTAMP, code INT, PRIMARY KEY (id, changed), UNIQUE KEY (code)) COMMENT 'shard by hash(id)'
+INSERT INTO u (id, code) VALUES (1, 1), (2, 2), (3, 3), (4, 4)
+error 1062: UPDATE u SET code = 4 ORDER BY id LIMIT 1
+error 1062: UPDATE u SET code = 4 WHERE id = 1
+SELECT id, code FROM u ORDER BY id

@@ -14,6 +14,7 @@ use crate::plan::routing::query_planner::keyed;
 use crate::plan::select::lookup_join::LookupJoin;
 use crate::plan::select::sql_template::SqlTemplate;
 use crate::plan::{KeyedTable, Planner};
+use catalog::definition::Column;
 use catalog::{Placement, SameName, ShardId, Table};
 use sql::ident::quote_name;
 use sql::{Flavor, TokenKind};
@@ -169,7 +170,11 @@ impl Planner<'_> {
                         .is_none_or(|c| c.auto_increment)
                     || is_tracked && locator.position(name).is_some()
             };
-            if changed.iter().any(is_fixed) {
+            // The new values of global keys are read by the old primary key.
+            let mut parts = locator.columns.iter();
+            let loses_rows =
+                is_tracked && parts.any(|part| changes_implicitly(table, &part.column));
+            if loses_rows || changed.iter().any(is_fixed) {
                 return None;
             }
         }
@@ -179,6 +184,16 @@ impl Planner<'_> {
             Some(Arc::new(locator))
         }
     }
+}
+
+/// True if an UPDATE may change a column without assigning it.
+fn changes_implicitly(table: &Table, column: &Column) -> bool {
+    let triggers = table.definition.triggers.iter();
+    let on_update = triggers.filter(|t| t.event.ends_with("UPDATE"));
+    let mut set = on_update.flat_map(|t| &t.analysis).flat_map(|a| &a.sets);
+    column.on_update.is_some()
+        || column.generated.is_some()
+        || set.any(|name| name.is_name(&column.name))
 }
 
 /// True if a shard can evaluate SET and ORDER BY on a row of the target alone.
