@@ -15,8 +15,8 @@ INSERT INTO dst (id, n, d) SELECT g + 20, SUM(id), MAX(d) FROM src GROUP BY g
 INSERT INTO dst (id, n) SELECT 30, SUM(id) FROM src
 INSERT INTO dst (id, n) SELECT 31, COUNT(*) FROM src
 INSERT INTO dst (id, n) SELECT 32, COUNT(*) FROM src WHERE g = 9
-INSERT INTO same (id, g) SELECT g + 1, id FROM src ON DUPLICATE KEY UPDATE g = same.g * 10 + VALUES(g)
-SELECT id, g FROM same ORDER BY id
+INSERT INTO dst (id, n) SELECT g + 1, id FROM src ON DUPLICATE KEY UPDATE n = n * 10 + VALUES(n)
+INSERT INTO dst (id) VALUES (1) ON DUPLICATE KEY UPDATE dst.n = dst.n + 1, dst.w = 'a'
 -- Values that a result set does not carry exactly.
 INSERT INTO dst (id, d) SELECT id + 40, id / 7 FROM src
 INSERT INTO dst (id, n) SELECT id + 50, e FROM src WHERE e IS NOT NULL
@@ -50,6 +50,17 @@ DELETE dst FROM dst JOIN pick USING (id) WHERE pick.n = 30
 INSERT INTO dst (id, n) SELECT id + 100, n FROM pick
 SELECT * FROM dst ORDER BY id
 SELECT * FROM pick ORDER BY id
+CREATE TEMPORARY TABLE numbered (id INT AUTO_INCREMENT PRIMARY KEY)
+INSERT INTO numbered SELECT id FROM src
+SELECT LAST_INSERT_ID()
+DROP TEMPORARY TABLE numbered
+-- The keys of a temporary table replace its subquery.
+CREATE TABLE keyless (id INT, n INT) COMMENT 'shard by hash(id)'
+INSERT INTO keyless SELECT id, id FROM src
+UPDATE keyless SET n = n + 10 WHERE id NOT IN (SELECT id FROM pick)
+DELETE FROM keyless WHERE n IN (SELECT id FROM pick) AND id IN (SELECT id FROM more)
+SELECT * FROM keyless ORDER BY id
+SELECT COUNT(*) FROM keyless WHERE id NOT IN (SELECT id FROM pick)
 refused: UPDATE pick JOIN dst USING (id) SET pick.n = dst.n
 DROP TEMPORARY TABLE pick, more
 error 1146: INSERT INTO dst (id, n) SELECT id + 100, n FROM pick

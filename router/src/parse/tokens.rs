@@ -184,7 +184,11 @@ fn list_contexts(text: &[u8], tokens: &[Token]) -> Vec<ListContext> {
                     is(before, &["EXTRACT", "TRIM", "SUBSTRING", "SUBSTR", "MID"]);
             }
             TokenKind::Op(Op::RParen) => context = outer.pop().unwrap_or_default(),
-            // ON DUPLICATE KEY UPDATE starts assignments; a name after a dot is not a keyword.
+            // ON DUPLICATE KEY UPDATE starts assignments.
+            TokenKind::Word if is(at, &["KEY"]) && is(before, &["DUPLICATE"]) => {
+                context.is_table_list = false
+            }
+            // A name after a dot is not a keyword.
             TokenKind::Word if is_op(before, Op::Dot) || is(before, &["KEY", "FOR"]) => {}
             TokenKind::Word if is(at, &LISTS_OF_TABLES) => {
                 context.is_table_list |= !is_modifier(text, tokens, at)

@@ -193,6 +193,10 @@ async fn insert_select_is_not_limited(c: &mut Conn) {
         ),
         ("CREATE TABLE copied SELECT * FROM t", 51),
         ("CREATE TEMPORARY TABLE own SELECT * FROM t", 51),
+        (
+            "SELECT COUNT(*) FROM t WHERE id NOT IN (SELECT id FROM own)",
+            0,
+        ),
         ("DROP TEMPORARY TABLE own", 0),
         ("SET shardwright_query_plan = gather", 0),
     ] {

@@ -57,6 +57,7 @@ async fn temporary_tables_hide_permanent_ones_in_cross_shard_queries() {
         "CREATE TABLE made (a INT PRIMARY KEY)",
         "CREATE TEMPORARY TABLE tt (a INT)",
         "INSERT INTO tt VALUES (5)",
+        "CREATE TEMPORARY TABLE own (a INT)",
     ];
     run(&mut c, &tables).await;
     run(&mut c, &["CALL makes()"]).await;
@@ -64,6 +65,7 @@ async fn temporary_tables_hide_permanent_ones_in_cross_shard_queries() {
         for sql in [
             format!("SELECT sh.id FROM sh JOIN {table} ON sh.a = {table}.a"),
             format!("SELECT id FROM sh WHERE a NOT IN (SELECT a FROM {table})"),
+            format!("SELECT sh.id FROM sh JOIN {table} USING (a) JOIN own USING (a)"),
         ] {
             // An application can handle a refusal; returning the permanent table's rows would be wrong.
             assert_eq!(error_of(&mut c, &sql).await.0, 1235, "{sql}");

@@ -26,7 +26,8 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
     }
     let is_routed = matches!(&run.plan.plan, Plan::Query(_) | Plan::Insert(_));
     let mut may_have_temporary = false;
-    if is_routed && !run.plan.tables.is_empty() {
+    let has_unknown_table = matches!(&run.plan.plan, Plan::Temporary(_));
+    if (is_routed || has_unknown_table) && !run.plan.tables.is_empty() {
         may_have_temporary = s.branches.iter().any(|b| b.pins.may_have_tables());
         if may_have_temporary {
             Box::pin(temporary_tables::check_shadowed(s, run)).await?;
@@ -42,7 +43,7 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
     } else {
         dispatch_plan(s, run).await
     };
-    if may_have_temporary {
+    if may_have_temporary && is_routed {
         return Box::pin(temporary_join::retry_if_missed(s, done, run, dispatch_plan)).await;
     }
     done

@@ -13,7 +13,7 @@ use crate::session::{ExecError, ExecResult, Session, shard_error};
 use catalog::{ShardId, TableName};
 use errors::ReadError;
 use router::parse::statement_flags::StoredCalls;
-use router::plan::select::strategy::Strategies;
+use router::plan::select::strategy::{Strategies, Strategy};
 use router::plan::{TemporaryPlan, with_temporary_table};
 use shard::{ServerConn, ShardError};
 use std::sync::Arc;
@@ -67,7 +67,8 @@ async fn run_with_table(
     let plan = &*new_plan(&s.worker, &s.client, catalog, sql, StoredCalls::Unknown);
     if !plan.flags.changes_rows {
         // The other strategies describe or estimate a query on connections that lack the table.
-        plan.unsupported.set(Strategies::ALL_BUT_GATHER);
+        plan.unsupported
+            .set(Strategies::ALL_BUT_GATHER.without(Strategy::Subqueries));
     }
     Box::pin(dispatch(
         s,

@@ -176,10 +176,12 @@ impl Planner<'_> {
             })),
             (Ok(cross_shard), Err(_)) => Ok(self.only_staged(cross_shard)),
             (Err(why), Ok(_)) if moves => Err(why),
-            (Err(why), Ok(f)) => Ok(Plan::Query(QueryPlan {
-                cross_shard: Some(Box::new(CrossShardPlan::refused(why))),
-                ..f
-            })),
+            (Err(why), Ok(mut f)) => {
+                let mut cross_shard = CrossShardPlan::refused(why);
+                cross_shard.read.subqueries = analysis.and_then(|a| self.subqueries_of_write(a));
+                f.cross_shard = Some(Box::new(cross_shard));
+                Ok(Plan::Query(f))
+            }
             // Such a view can only be gathered, so report what prevents the gather.
             (Err(why), Err(_)) if self.names.gathered_view.is_some() => Err(why),
             (Err(_), Err(refusal)) => Err(refusal),

@@ -2,6 +2,8 @@
 //! only a session's connection knows whether it has a temporary table of that name.
 
 use crate::Refusal;
+use crate::analyze::Analysis;
+use crate::analyze::instance::TableInstance;
 use crate::plan::{Plan, Planner};
 use catalog::definition::{Column, TableDefinition};
 use catalog::{Catalog, Placement, ShardId, Table, TableId, TableName};
@@ -47,6 +49,15 @@ pub fn with_temporary_table(
 /// True for a table that [`with_temporary_table`] has added.
 pub(crate) fn is_temporary(table: &Table) -> bool {
     table.id.0 >= FIRST_ID
+}
+
+/// The references to temporary tables in a statement.
+pub(crate) fn temporary_instances<'s>(
+    a: &'s Analysis<'_>,
+) -> impl Iterator<Item = &'s TableInstance> {
+    a.instances
+        .iter()
+        .filter(|i| i.table().is_some_and(|t| is_temporary(t)))
 }
 
 impl Planner<'_> {

@@ -38,6 +38,11 @@ impl Strategies {
     /// Every strategy that precedes the gather.
     pub const ALL_BUT_GATHER: Self = Self((1 << Strategy::Gather as u8) - 1);
 
+    /// This set without `strategy`.
+    pub fn without(self, strategy: Strategy) -> Self {
+        Self(self.0 & !(1 << strategy as u8))
+    }
+
     /// Adds a strategy.
     pub fn insert(&mut self, strategy: Strategy) {
         self.0 |= 1 << strategy as u8;

@@ -7,6 +7,7 @@ pub(crate) mod key_list;
 use crate::analyze::Analysis;
 use crate::parse::statement_flags::StatementFlags;
 use crate::plan::Planner;
+use crate::plan::routing::temporary_tables::temporary_instances;
 use aggregate::AggregateSubquery;
 use key_list::KeyListSubquery;
 use sql::{Token, TokenRange};
@@ -28,6 +29,12 @@ impl Subquery {
             Self::Aggregate(s) => s.whole,
             Self::KeyList(s) => s.condition,
         }
+    }
+
+    fn reads_one_temporary_table(&self, a: &Analysis<'_>) -> bool {
+        let is_read = |tokens: Option<TokenRange>| tokens.is_some_and(|t| self.takes(t));
+        a.instances.iter().filter(|i| is_read(i.tokens)).count() == 1
+            && temporary_instances(a).any(|i| is_read(i.tokens))
     }
 
     /// True if a token moves from the statement to the subquery's input.
@@ -73,7 +80,19 @@ impl Planner<'_> {
         found.sort_by_key(|s| s.tokens().start);
         // A nested subquery is planned with the input that contains it.
         found.dedup_by(|inner, outer| outer.tokens().holds(inner.tokens()));
-        (!found.is_empty() && self.reads_clock_once(&found)).then_some(Subqueries(found))
+        let temporary_count = temporary_instances(a).count();
+        if temporary_count > 0 {
+            // No resulting statement may combine a temporary table with another table.
+            found.retain(|s| s.reads_one_temporary_table(a));
+        }
+        (found.len() >= temporary_count.max(1) && self.reads_clock_once(&found))
+            .then_some(Subqueries(found))
+    }
+
+    /// The subqueries that may run before an UPDATE or DELETE: those on temporary tables need no locks.
+    pub(in crate::plan) fn subqueries_of_write(self, a: &Analysis<'_>) -> Option<Subqueries> {
+        temporary_instances(a).next()?;
+        self.is_decomposable(a).then(|| self.subqueries(a))?
     }
 
     /// False if several of the resulting statements read the clock: they would see different times.

@@ -22,9 +22,9 @@ use router::plan::dml::insert::DuplicateHandling;
 use router::plan::dml::staged_write::{Added, ROW_COLUMN, RowStatement, StagingTable};
 use router::plan::global_keys::GlobalKeys;
 use shard::RowStream;
-use sql::TokenRange;
-use sql::insert::InsertVerb;
+use sql::insert::{InsertSource, InsertVerb};
 use sql::splice::excerpt;
+use sql::{Statement, TokenRange};
 use wire::column::{ResultColumn, column_type};
 
 /// The AUTO_INCREMENT values of the new rows.
@@ -41,6 +41,8 @@ struct Ids {
     last_explicit: Option<u64>,
     /// Some row has an explicit id that the proxy may have to check.
     has_explicit: bool,
+    /// Some row that has been sent had no id.
+    has_missing: bool,
 }
 
 /// Sends the new rows of a staging table to their shards, in one or several steps.
@@ -89,7 +91,11 @@ pub(super) async fn write(
         Some(keys) => Box::pin(inserter.with_global_keys(s, gather, &keys)).await?,
         None => drop(inserter.step(s, gather, &staging.new_rows(), &[]).await?),
     }
+    let has_query = matches!(&run.plan.statement, Statement::Insert(Some(insert))
+        if matches!(insert.source, InsertSource::Select(_)));
     let last_id = match inserter.sum.last_id {
+        // In an upsert from a query, a server resets each row before it takes the id to report.
+        _ if has_query && inserter.by_expression.is_none() => 0,
         0 if inserter.checks_lost_id() => inserter.by_expression.unwrap_or(0),
         reported => reported,
     };
@@ -386,6 +392,7 @@ impl Ids {
             .generated
             .as_mut()
             .map(|ids| ids.next().unwrap_or_default());
+        self.has_missing = true;
         self.first = self.first.or(id);
         Some(id.map(u64::to_le_bytes))
     }
@@ -438,6 +445,7 @@ async fn ids(
         first: None,
         last_explicit: None,
         has_explicit,
+        has_missing: false,
     }))
 }
 
@@ -510,7 +518,9 @@ fn report(
     let Some(ids) = ids.filter(|_| response.ok.affected_rows > 0) else {
         return;
     };
-    let by_server = Some(sum.insert_id).filter(|id| *id != 0 && ids.generated.is_none());
+    // A server also reports explicit ids, which must not become LAST_INSERT_ID().
+    let is_by_server = ids.has_missing && ids.generated.is_none();
+    let by_server = Some(sum.insert_id).filter(|id| *id != 0 && is_by_server);
     response.insert_id = ids.first.or(by_server);
     // LOAD DATA reports no insert id.
     let reported = response

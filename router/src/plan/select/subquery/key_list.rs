@@ -5,6 +5,7 @@ use crate::analyze::block::{AnalyzedExpr, Block};
 use crate::analyze::semi_join::JoinKeyType;
 use crate::analyze::subquery_join::{Selectivity, SubqueryForm};
 use crate::parse::value_source::ValueSource;
+use crate::plan::routing::temporary_tables::temporary_instances;
 use crate::plan::select::sql_template::SqlTemplate;
 use sql::TokenRange;
 
@@ -35,7 +36,9 @@ pub(super) fn plan<'a>(
     let own = a.selectivity(&join.block.source_conditions());
     let is_selective =
         own > Selectivity::AllRows && own >= a.selectivity(&block.source_conditions());
-    if !is_selective || !block.instances.contains(&key.outer.instance) {
+    // Only keys can take the rows of a temporary table to other shards.
+    let has_temporary = temporary_instances(a).next().is_some();
+    if !(is_selective || has_temporary) || !block.instances.contains(&key.outer.instance) {
         return None;
     }
     let verb = match join.form {
