@@ -10,10 +10,9 @@ area! {
          modify every row, add WHERE TRUE";
 
     /// The statement runs as a staged write: first on temporary tables, which have no triggers, and then its
-    /// changes are applied to the shards. That is impossible for an UPDATE, which is staged if it takes
-    /// values from another table, changes the sharding key or several tables, or reads a view or a derived
-    /// table, for example. Other statements must not use IGNORE or RETURNING, or rely on a BEFORE trigger to
-    /// correct a row that the temporary table rejects.
+    /// changes are applied to the shards. Triggers would see different changes than on a single server if the
+    /// statement updates the sharding key or multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
+    /// trigger to correct a row that the temporary table rejects.
     StagedTrigger { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This cross-shard write is not supported because {table} has triggers; modify the rows by their keys";
 

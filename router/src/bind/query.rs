@@ -81,10 +81,6 @@ impl QueryPlan {
                 self.gather_operator(cx, &[], None)
             }
             Target::AllShards => self.replicate_operator(cx),
-            Target::Each(shards) => Ok(match shards.as_slice() {
-                [one] => Operator::One(*one),
-                _ => Operator::scatter(shards.clone(), ScatterEffect::Read),
-            }),
             Target::Routine(target) => target.shard(&cx.args, &|_| None).map(Operator::One),
             Target::Schema(need) => need.shard(cx.catalog, &cx.args).map(Operator::One),
             Target::Keyed {

@@ -54,8 +54,6 @@ pub enum Target {
     Any,
     /// Every shard, with the same effect (writes to reference tables).
     AllShards,
-    /// The listed shards, each with its own result (table maintenance).
-    Each(Shards),
     /// The shard whose information_schema has the requested rows.
     Schema(SchemaLookup),
     /// The shards selected by the sharding keys of `tables`, plus `unsharded_on`.

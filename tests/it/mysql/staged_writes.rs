@@ -36,7 +36,7 @@ async fn mysql_agrees_on_views_subqueries_and_triggers() {
         "INSERT INTO t VALUES (2, 1), (3, 2) AS new (a, b) \
          ON DUPLICATE KEY UPDATE v = a + (SELECT x FROM r WHERE r.id = b)",
         "CREATE TRIGGER adds BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = NEW.v + 1000",
-        "UPDATE t SET v = v WHERE id > (SELECT MAX(id) FROM o)",
+        "WITH c AS (SELECT MAX(id) AS id FROM o) UPDATE t JOIN c ON t.id > c.id SET t.v = t.v",
     ];
     for sql in changes {
         let done = c.query_drop(sql).await;

@@ -52,7 +52,7 @@ pub struct WriteTarget {
 
 impl Planner<'_> {
     /// Plans a statement that changes one table, with values from each row itself. Unless it `can_stage`,
-    /// the plan may lock more than a staged write would.
+    /// which a DELETE with an audit trigger cannot, the plan may lock more than a staged write would.
     pub(super) fn write_by_key(
         self,
         a: &Analysis<'_>,
