@@ -289,6 +289,7 @@ async fn mysql_join_operators_match_a_single_server() {
     operators::everyday_statements_get_their_operators(ours().await, theirs().await).await;
     for seed in crate::query::random::seeds().take(3) {
         random::compare_plans(seed, ours().await, theirs().await).await;
+        crate::query::random::compare_writes_with_input(seed, ours().await, theirs().await).await;
     }
 }
 

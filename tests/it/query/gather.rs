@@ -158,7 +158,7 @@ async fn gather_has_a_timeout() {
         .unwrap();
     for sql in [
         "SELECT RANK() OVER (ORDER BY v) FROM t FOR UPDATE",
-        "DELETE FROM t ORDER BY v LIMIT 1",
+        "DELETE IGNORE FROM t ORDER BY v LIMIT 1",
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(code == 3170 && text.contains("gather_timeout_ms"), "{text}");

@@ -450,7 +450,11 @@ async fn random_statements_agree() {
 /// Creates and fills the tables on the shared proxy and on the plain server.
 async fn filled(name: &str, seed: u64) -> (DiffTest, Grammar) {
     let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
-    let mut test = DiffTest::start((name, seed), (ours.await, theirs.await), str::to_string).await;
+    filled_on(name, seed, ours.await, theirs.await).await
+}
+
+async fn filled_on(name: &str, seed: u64, ours: Conn, theirs: Conn) -> (DiffTest, Grammar) {
+    let mut test = DiffTest::start((name, seed), (ours, theirs), str::to_string).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for table in TABLES.iter().cycle().take(3 * TABLES.len()) {
         test.run(&grammar.initial_rows(table), false).await;
@@ -509,18 +513,24 @@ async fn nested_reads_agree() {
 #[tokio::test]
 async fn writes_with_an_input_agree_by_key_and_staged() {
     for seed in seeds_or(1..2) {
-        let (mut test, mut grammar) = filled("with_input", seed).await;
-        for _ in 0..statements() / 5 {
-            let sql = grammar.write_with_input();
-            let prepared = grammar.rng.chance(40);
-            for plan in ["auto", "gather"] {
-                let choice = format!("SET shardwright_query_plan = '{plan}'");
-                test.ours.query_drop(choice).await.unwrap();
-                test.both("BEGIN").await;
-                test.run(&sql, prepared).await;
-                test.compare_tables().await;
-                test.both("ROLLBACK").await;
-            }
+        let ours = connect(shared().port).await;
+        compare_writes_with_input(seed, ours, connect(plain().shard_port).await).await;
+    }
+}
+
+/// Compares one seed's writes with LIMIT, joins and subqueries with a server, by key and staged.
+pub async fn compare_writes_with_input(seed: u64, ours: Conn, theirs: Conn) {
+    let (mut test, mut grammar) = filled_on("with_input", seed, ours, theirs).await;
+    for _ in 0..statements() / 5 {
+        let sql = grammar.write_with_input();
+        let prepared = grammar.rng.chance(40);
+        for plan in ["auto", "gather"] {
+            let choice = format!("SET shardwright_query_plan = '{plan}'");
+            test.ours.query_drop(choice).await.unwrap();
+            test.both("BEGIN").await;
+            test.run(&sql, prepared).await;
+            test.compare_tables().await;
+            test.both("ROLLBACK").await;
         }
     }
 }
