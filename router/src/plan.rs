@@ -37,6 +37,8 @@ use errors::{
 };
 use smallvec::SmallVec;
 use sql::budget::{self, BudgetExceeded};
+use sql::cursor::is_op_at;
+use sql::ident::name_of;
 use sql::user_variable::user_variable_name;
 use sql::{Lexed, Op, Statement, Token, TokenKind};
 use std::sync::Arc;
@@ -309,7 +311,7 @@ fn statement_flags(
     flags.changes_nothing = reads && !flags.stored_code && !flags.analyzes_dml && !has_view;
     flags.needs_text_protocol = *statement == Statement::Update
         && ctx.flavor.mariadb
-        && (has_view || is_join_with_subquery(text, tokens));
+        && (has_view || is_join_with_subquery(text, tokens, names));
     flags.aggregates |= stored_code::views_aggregate(ctx, names);
     flags.gives_id = dml::insert::gives_id(statement, names);
     // Stored code may read LAST_INSERT_ID().
@@ -330,12 +332,28 @@ fn statement_flags(
     flags
 }
 
-/// True for an UPDATE that may have both several tables and a subquery or derived table.
-fn is_join_with_subquery(text: &[u8], tokens: &[Token]) -> bool {
+/// True for an UPDATE that may have both several tables and a subquery or derived table. MariaDB also
+/// runs one whose subquery reads its own table as a join.
+fn is_join_with_subquery(text: &[u8], tokens: &[Token], names: &ReferencedTables) -> bool {
     let is = |t: &Token, words: &[&str]| is_any_word(text, *t, words);
     let mut tables = tokens.iter().take_while(|t| !is(t, &["SET"]));
-    tables.any(|t| t.kind == TokenKind::Op(Op::Comma) || is(t, &["JOIN", "STRAIGHT_JOIN"]))
-        && tokens.iter().any(|t| is(t, &["SELECT", "VALUES"]))
+    let Some(subquery) = tokens.iter().position(|t| is(t, &["SELECT", "VALUES"])) else {
+        return false;
+    };
+    let is_join =
+        |t: &Token| t.kind == TokenKind::Op(Op::Comma) || is(t, &["JOIN", "STRAIGHT_JOIN"]);
+    let is_read_again = |target: String| {
+        let reads = |at: usize| {
+            name_of(text, tokens[at]).is_some_and(|name| name.is_name(&target))
+                && !is_op_at(tokens, at + 1, Op::Dot)
+        };
+        (subquery..tokens.len()).any(reads)
+    };
+    let is_table = |name: &String| names.tables.iter().any(|t| t.name.table.is_name(name));
+    tables.clone().any(is_join)
+        || tables
+            .find_map(|t| name_of(text, *t).filter(is_table))
+            .is_some_and(is_read_again)
 }
 
 /// Reserved words after which a string literal is a value.

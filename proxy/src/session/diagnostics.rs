@@ -10,6 +10,8 @@ use wire::reply::{ErrPacket, OkPacket};
 const RERUN_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of conditions per statement, like a server's max_error_count.
 const CONDITIONS_MAX: usize = 64;
+/// ER_WARN_DEPRECATED_SYNTAX and ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT.
+const DEPRECATED_SYNTAX: [&str; 2] = ["1287", "1681"];
 
 /// A condition: level, code and message.
 pub(crate) type Condition = (String, String, String);
@@ -98,6 +100,20 @@ impl Diagnostics {
         self.conditions.extend(other.conditions);
         self.conditions.truncate(CONDITIONS_MAX);
         self.unfetched = self.unfetched.saturating_add(other.unfetched);
+    }
+
+    /// Like [`Self::add`], but omits the warnings about deprecated syntax that every part of a write repeats,
+    /// and subtracts them from the counts in the write's `total`.
+    pub(crate) fn add_write_part(&mut self, mut part: Diagnostics, total: &mut OkPacket) {
+        let is_repeated =
+            |c: &mut Condition| DEPRECATED_SYNTAX.contains(&&*c.1) && self.conditions.contains(c);
+        let repeated = part.conditions.extract_if(.., is_repeated).count();
+        let counted = format!(" {}", total.warnings);
+        total.warnings = total.warnings.saturating_sub(repeated as u16);
+        if let Some(rest) = total.info.strip_suffix(counted.as_bytes()) {
+            total.info = [rest, format!(" {}", total.warnings).as_bytes()].concat();
+        }
+        self.add(part);
     }
 
     /// Adds a warning raised by the proxy.

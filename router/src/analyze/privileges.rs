@@ -188,13 +188,20 @@ impl<'a> PrivilegeCollector<'a> {
             let mut c = self.cursor(1);
             *statement == Statement::Call && c.object_name().is_some() && at + 1 == c.index
         };
-        let runs_calls = match statement {
-            Statement::Ddl(ddl) => matches!(&**ddl, Ddl::CreateTable(t) if t.query.is_some()),
-            Statement::Rule(_) | Statement::Show(_) | Statement::Account(_) => false,
-            _ => true,
+        let evaluated_from = match statement {
+            Statement::Ddl(ddl) => match &**ddl {
+                // The names of the table and its keys only look like calls.
+                Ddl::CreateTable(table) => table.query,
+                _ => None,
+            },
+            Statement::Rule(_) | Statement::Show(_) | Statement::Account(_) => None,
+            _ => Some(0),
+        };
+        let Some(start) = evaluated_from else {
+            return;
         };
         let calls = stored_calls(self.text, self.tokens, self.ctx.flavor);
-        for at in Vec::from_iter(calls.filter(|at| runs_calls && !is_name_of_procedure(*at))) {
+        for at in Vec::from_iter(calls.filter(|at| *at >= start && !is_name_of_procedure(*at))) {
             let is_qualified = at >= 2 && self.is_op(at - 1, Op::Dot);
             let database = if is_qualified {
                 name_of(self.text, self.tokens[at - 2])

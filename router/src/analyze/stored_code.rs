@@ -141,12 +141,8 @@ fn column_list_start(text: &[u8], tokens: &[Token], names: &ReferencedTables) ->
         tables.any(|t| t.name.table.eq_ignore_ascii_case(&name))
     });
     // A function may have the same name as the table: `INSERT INTO t SET a = t(1)`.
-    let is_target = |open: usize| {
-        let is_qualified = open > 2 && tokens[open - 2].kind == TokenKind::Op(Op::Dot);
-        has_column_list(text, tokens, open - if is_qualified { 3 } else { 1 })
-    };
     match (is_table, first) {
-        (true, Some(at)) if is_target(at) => at,
+        (true, Some(at)) if has_column_list(text, tokens, at - 1) => at,
         _ => 0,
     }
 }

@@ -16,6 +16,14 @@ use sql::ident::name_of;
 use sql::lexer::{Op, Token, TokenKind};
 use std::sync::Arc;
 
+/// Temporary tables have ids from here on, which the catalog never allocates.
+pub(crate) const FIRST_TEMPORARY_ID: u64 = 1 << 63;
+
+/// True for a temporary table in a session's private catalog.
+pub(crate) fn is_temporary(table: &Table) -> bool {
+    table.id.0 >= FIRST_TEMPORARY_ID
+}
+
 /// The tables that a statement may reference.
 #[derive(Debug, Default, Clone)]
 pub struct ReferencedTables {

@@ -143,7 +143,8 @@ impl<'a> TablePositions<'a> {
 /// other keyword (`FROM`, `LIKE`, `UPDATE`) such a name is a function call.
 pub fn has_column_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let is = |i: usize, words: &[&str]| is_any_word_at(text, tokens, i, words);
-    let Some(mut before) = at.checked_sub(1) else {
+    let is_qualified = at > 0 && is_op_at(tokens, at - 1, Op::Dot);
+    let Some(mut before) = at.checked_sub(if is_qualified { 3 } else { 1 }) else {
         return false;
     };
     if is(before, &BEFORE_COLUMN_LIST) {

@@ -16,7 +16,7 @@ mod shrink;
 mod tally;
 mod warnings;
 
-use crate::harness::cluster::{connect, plain, shared};
+use crate::harness::cluster::{connect, effective_mode, plain, shared};
 use crate::postgres::{ON_PG1, assert_default_is_postgres};
 use crate::query::compare::{Seen, see};
 use grammar::{Grammar, Kind, Sql};
@@ -184,6 +184,14 @@ impl DiffTest {
         }
         for t in &TABLES {
             self.both(&(self.place)(&t.create())).await;
+        }
+        if !self.is_on_postgres() && effective_mode(&mut self.ours).await == "compensating" {
+            // The shards have undo triggers, and any DELETE trigger changes what REPLACE counts.
+            for name in TABLES.iter().map(|table| table.name) {
+                let trigger =
+                    format!("CREATE TRIGGER {name} AFTER DELETE ON {name} FOR EACH ROW BEGIN END");
+                self.theirs.query_drop(trigger).await.unwrap();
+            }
         }
         self.both("SET @v = 5").await;
         self.both(SETTINGS[self.seed as usize % SETTINGS.len()])

@@ -427,3 +427,20 @@ async fn a_column_may_be_named_like_a_view() {
         [4, 4]
     );
 }
+
+/// MariaDB cannot prepare this on a table with undo triggers.
+#[tokio::test]
+async fn prepared_update_reads_its_own_table() {
+    let (mut c, _) = database().await;
+    let setup = "CREATE TABLE t (k INT, id INT, v INT, PRIMARY KEY (k, id)) SHARD BY HASH (k); \
+                 INSERT INTO t VALUES (1, 1, 1), (1, 2, 2); \
+                 CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO u SELECT id, v FROM t";
+    c.query_drop(setup).await.unwrap();
+    for sql in [
+        "UPDATE u SET v = (SELECT MAX(v) + ? FROM u other)",
+        "UPDATE t SET v = (SELECT MAX(v) + ? FROM t other WHERE other.k = 1) WHERE k = 1",
+    ] {
+        c.exec_drop(sql, (1,)).await.expect(sql);
+        assert_eq!(c.affected_rows(), 2, "{sql}");
+    }
+}

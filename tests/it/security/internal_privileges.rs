@@ -88,6 +88,26 @@ pub async fn check(port: u16, mut root: Conn, mut shard: Conn) {
     )
     .await;
     run(&mut log_in().await, &["CALL hider_own.as_INVOKER()"]).await;
+    update_from_own_temporary_table(&mut log_in().await).await;
+}
+
+/// A user needs no privileges on their own temporary table, and gains none on the tables joined to it.
+async fn update_from_own_temporary_table(c: &mut Conn) {
+    let create = "CREATE TEMPORARY TABLE batch (KEY by_id (id)) SELECT id, v AS added FROM b";
+    run(
+        c,
+        &[create, "UPDATE a JOIN batch USING (id) SET v = v + added"],
+    )
+    .await;
+    assert_eq!(c.affected_rows(), 4);
+    for sql in [
+        "UPDATE b JOIN batch USING (id) SET v = added",
+        "UPDATE a JOIN batch USING (id) JOIN vault USING (id) SET v = added",
+        "DELETE a FROM a JOIN batch USING (id)",
+    ] {
+        let (code, text) = error_of(c, sql).await;
+        assert!(matches!(code, 1142 | 1143), "{sql}: {text}");
+    }
 }
 
 #[tokio::test]

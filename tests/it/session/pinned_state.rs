@@ -28,6 +28,28 @@ async fn six_rows() -> (Conn, String) {
 }
 
 #[tokio::test]
+async fn a_limit_on_a_lock_wait_pins_no_connection() {
+    let (mut c, db) = six_rows().await;
+    for sql in [
+        "SELECT id FROM sh WHERE id = 1 FOR UPDATE WAIT 20",
+        "SELECT COUNT(*) FROM sh FOR UPDATE WAIT 20",
+        "SELECT id FROM sh ORDER BY id LIMIT 1 FOR UPDATE WAIT 20",
+        "SELECT RANK() OVER (ORDER BY a) FROM sh FOR UPDATE WAIT 20",
+    ] {
+        run(&mut c, &[sql, "BEGIN", sql, "COMMIT"]).await;
+        c.exec_drop(sql, ()).await.unwrap();
+        let sessions: Vec<mysql_async::Row> = c.query("SHOW PROXY SESSIONS").await.unwrap();
+        let text = |row: &mysql_async::Row, name: &str| {
+            row.get::<Option<String>, _>(name)
+                .flatten()
+                .unwrap_or_default()
+        };
+        let own = sessions.iter().find(|row| text(row, "Database") == db);
+        assert_eq!(text(own.unwrap(), "Pinned"), "", "{sql}");
+    }
+}
+
+#[tokio::test]
 async fn large_user_variables_are_refused_on_other_shards() {
     let (mut c, _) = six_rows().await;
     run(&mut c, &["SELECT REPEAT('7,', 300000) INTO @ids"]).await;

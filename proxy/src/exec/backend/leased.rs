@@ -403,7 +403,8 @@ pub(crate) async fn send(
                 let conn = branch.conn()?;
                 conn.expect_code(!triggers_alone);
                 let only_reads = flags.changes_nothing && !flags.writes_user_variables;
-                if only_reads && flags.stored_calls != StoredCalls::Unknown {
+                // MariaDB reports NOWAIT and WAIT as a change of the session's state.
+                if only_reads && (flags.locking || flags.stored_calls != StoredCalls::Unknown) {
                     conn.expect_no_changes();
                 }
                 Ok(queued)

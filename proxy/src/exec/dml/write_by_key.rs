@@ -151,7 +151,7 @@ async fn write_rows(
         total.ok.affected_rows += done.ok.affected_rows;
         total.ok.warnings = total.ok.warnings.saturating_add(done.ok.warnings);
         total.ok.info = add_info(&total.ok.info, &done.ok.info);
-        total.warnings.add(done.warnings);
+        total.warnings.add_write_part(done.warnings, &mut total.ok);
     }
     if !target.deletes && total.ok.info.is_empty() {
         // MariaDB omits this for the impossible condition that stands for no rows.

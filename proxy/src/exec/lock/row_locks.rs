@@ -25,6 +25,8 @@ pub(crate) async fn lock(
         }
         let conn = sources.conn(shard).await?;
         let mut rows = RowStream::query(conn, locking).await?;
+        // MariaDB reports NOWAIT and WAIT as a change of the session's state.
+        conn.expect_no_changes();
         let mut keys = Vec::new();
         while rows.next_row(conn).await? {
             let value = |n: usize| match rows.cell(RowFormat::Text, n) {

@@ -360,7 +360,8 @@ async fn run_parts(
         }
         failed = failed.or(rest?);
     }
-    let warnings = match collect_warnings(s, write, &responses).await {
+    let mut ok = combine_ok(write, &responses);
+    let warnings = match collect_warnings(s, write, &responses, &mut ok).await {
         // The server has committed. An error, such as that of a late KILL, would deny it.
         Err(_) if !s.branches.in_transaction() => Diagnostics::default(),
         collected => collected?,
@@ -397,17 +398,18 @@ async fn run_parts(
         }
     }
     Ok(WriteResult {
-        ok: combine_ok(write, &responses),
+        ok,
         responses,
         warnings,
     })
 }
 
-/// Collects the shards' warnings; for a replicated write, those of one shard.
+/// Collects the shards' warnings; for a replicated write, those of one shard. Corrects their count in `ok`.
 async fn collect_warnings(
     s: &mut Session,
     write: &Write,
     responses: &[ServerResponse],
+    ok: &mut OkPacket,
 ) -> Result<Diagnostics, ShardError> {
     let mut out = Diagnostics::default();
     let counted = if write.replicated { 1 } else { responses.len() };
@@ -428,7 +430,7 @@ async fn collect_warnings(
                     s.worker.catalog().shard_name(shard),
                 );
             }
-            out.add(shard_warnings);
+            out.add_write_part(shard_warnings, ok);
         }
     }
     if !write.rows.is_empty() {

@@ -4,6 +4,7 @@ use super::PrivilegeCollector;
 use crate::analyze::privileges::required::RequiredPrivilege;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::system_tables::virtual_tables::is_own;
+use crate::analyze::table_references::is_temporary;
 use crate::parse::tokens::{INSERT_MODIFIERS, is_any_word_at, may_define_cte};
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{GrantLevel, Privilege, PrivilegeSet, SameName, TableName};
@@ -201,7 +202,14 @@ impl PrivilegeCollector<'_> {
         if is_system && (privilege != Privilege::Select || is_internal(&table.database)) {
             return self.server("access to system schemas");
         }
-        let exists = is_system || self.ctx.catalog.tables.contains_key(&table);
+        let known = self.ctx.catalog.tables.get(&table);
+        // A server has let the user read it, and no cross-shard UPDATE or DELETE can change it.
+        if (privilege == Privilege::Select || !is_certain)
+            && known.is_some_and(|known| is_temporary(known))
+        {
+            return;
+        }
+        let exists = is_system || known.is_some();
         let need = RequiredPrivilege::On(privilege.into(), GrantLevel::Table(table.clone()));
         if is_system || is_certain && exists {
             return self.out.require(need);

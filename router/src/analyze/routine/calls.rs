@@ -2,7 +2,6 @@
 
 use crate::analyze::routine::declaration::list_items;
 use crate::analyze::unknown_call::stored_calls;
-use crate::parse::tokens::has_column_list;
 use catalog::Catalog;
 use catalog::routine::{RoutineId, RoutineKind, StoredRoutine};
 use sql::cursor::Cursor;
@@ -50,9 +49,8 @@ pub fn calls(
         return names.flat_map(both).flatten().collect();
     }
     let procedures = names.filter(|at| follows(*at, "CALL"));
-    let functions = stored_calls(text, tokens, flavor).filter(|at| {
-        !follows(*at, "CALL") && !is_declared(*at) && !has_column_list(text, tokens, start(*at))
-    });
+    let functions =
+        stored_calls(text, tokens, flavor).filter(|at| !follows(*at, "CALL") && !is_declared(*at));
     let procedures = procedures.filter_map(|at| call(RoutineKind::Procedure, at));
     let functions = functions.filter_map(|at| call(RoutineKind::Function, at));
     procedures.chain(functions).collect()

@@ -4,15 +4,13 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::instance::TableInstance;
+use crate::analyze::table_references::{FIRST_TEMPORARY_ID, is_temporary};
 use crate::plan::{Plan, Planner};
 use catalog::definition::{Column, TableDefinition};
 use catalog::{Catalog, Placement, ShardId, Table, TableId, TableName};
 use errors::{Cause, NameError};
 use sql::Statement;
 use std::sync::Arc;
-
-/// Temporary tables have ids from here on, which the catalog never allocates.
-const FIRST_ID: u64 = 1 << 63;
 
 /// A statement that can be planned only if its unknown table is a temporary table.
 #[derive(Debug, Clone)]
@@ -31,7 +29,7 @@ pub fn with_temporary_table(
     columns: Vec<Column>,
 ) -> Catalog {
     let table = Table {
-        id: TableId(FIRST_ID + catalog.tables.len() as u64),
+        id: TableId(FIRST_TEMPORARY_ID + catalog.tables.len() as u64),
         name: name.clone(),
         placement: Placement::Single(shard),
         definition: Arc::new(TableDefinition {
@@ -44,11 +42,6 @@ pub fn with_temporary_table(
     let mut catalog = catalog.clone();
     Arc::make_mut(&mut catalog.tables).insert(name.clone(), Arc::new(table));
     catalog
-}
-
-/// True for a table that [`with_temporary_table`] has added.
-pub(crate) fn is_temporary(table: &Table) -> bool {
-    table.id.0 >= FIRST_ID
 }
 
 /// The references to temporary tables in a statement.

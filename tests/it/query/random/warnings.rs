@@ -31,7 +31,7 @@ pub async fn of_dml(conn: &mut Conn, sql: &Sql, seen: &Seen) -> Vec<String> {
         ));
     }
     for (level, code, text) in listed {
-        let is_of_value = text.contains(" for column ")
+        let is_of_value = is_about_assigned_column(&text, sql)
             || ["Column ", "Duplicate "]
                 .iter()
                 .any(|w| text.starts_with(w));
@@ -44,6 +44,21 @@ pub async fn of_dml(conn: &mut Conn, sql: &Sql, seen: &Seen) -> Vec<String> {
     }
     out.sort();
     out
+}
+
+/// MySQL also names a column when it converts a constant of a condition.
+fn is_about_assigned_column(warning: &str, sql: &Sql) -> bool {
+    let Some((_, rest)) = warning.rsplit_once(" for column ") else {
+        return false;
+    };
+    let column = rest.rsplit(['\'', '`']).nth(1).unwrap();
+    let text = sql.text();
+    let assignments = text
+        .rsplit_once(" WHERE ")
+        .map_or(&*text, |(before, _)| before);
+    assignments
+        .split(|c: char| !c.is_alphanumeric())
+        .any(|word| word == column)
 }
 
 impl Grammar {

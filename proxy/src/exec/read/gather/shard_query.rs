@@ -158,9 +158,8 @@ impl<'q> ShardQuery<'q> {
             }
         }
         let rows = RowStream::execute(conn, id, &params, &long).await?;
-        if self.reads_view {
-            conn.expect_no_changes();
-        }
+        // MariaDB reports views and NOWAIT as changes of the session's state.
+        conn.expect_no_changes();
         Ok(rows)
     }
 }
