@@ -96,12 +96,13 @@ async fn update_from_own_temporary_table(c: &mut Conn) {
     let create = "CREATE TEMPORARY TABLE batch (KEY by_id (id)) SELECT id, v AS added FROM b";
     run(
         c,
-        &[create, "UPDATE a JOIN batch USING (id) SET v = v + added"],
+        &[create, "UPDATE a JOIN batch USING (id) SET a.v = v + added"],
     )
     .await;
     assert_eq!(c.affected_rows(), 4);
     for sql in [
         "UPDATE b JOIN batch USING (id) SET v = added",
+        "UPDATE b JOIN batch USING (id) SET v = added + 1",
         "UPDATE a JOIN batch USING (id) JOIN vault USING (id) SET v = added",
         "DELETE a FROM a JOIN batch USING (id)",
     ] {

@@ -65,6 +65,10 @@ async fn run_with_table(
     ));
     let sql = (run.text, run.lexed);
     let plan = &*new_plan(&s.worker, &s.client, catalog, sql, StoredCalls::Unknown);
+    if plan.statement == sql::Statement::Update {
+        // Only now is it known whose columns are assigned.
+        s.client.authorize(catalog, &plan.privileges)?;
+    }
     if !plan.flags.changes_rows {
         // The other strategies describe or estimate a query on connections that lack the table.
         plan.unsupported

@@ -23,7 +23,7 @@ impl PrivilegeCollector<'_> {
         let first_at = c.index;
         // On MySQL, RETURNING can be an alias, which would hide the tables after it.
         let is_ambiguous = !self.ctx.flavor.mariadb && self.has("RETURNING");
-        let changed = || targets::of(at_verb).filter(|_| !is_ambiguous);
+        let changed = || targets::of(self.ctx, at_verb).filter(|_| !is_ambiguous);
         let (privileges, targets): (&[_], _) = match verb {
             Some("INSERT") if self.find(&["DUPLICATE", "KEY", "UPDATE"]).is_some() => {
                 (&[Insert, Update], None)

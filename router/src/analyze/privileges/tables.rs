@@ -203,8 +203,8 @@ impl PrivilegeCollector<'_> {
             return self.server("access to system schemas");
         }
         let known = self.ctx.catalog.tables.get(&table);
-        // A server has let the user read it, and no cross-shard UPDATE or DELETE can change it.
-        if (privilege == Privilege::Select || !is_certain)
+        // A server has let the user read it, and no cross-shard statement can update it.
+        if matches!(privilege, Privilege::Select | Privilege::Update)
             && known.is_some_and(|known| is_temporary(known))
         {
             return;

@@ -1,5 +1,6 @@
 //! Finds the tables that an UPDATE or DELETE modifies, from its tokens.
 
+use crate::analyze::context::PlanContext;
 use sql::cursor::Cursor;
 use sql::{ObjectName, Op};
 
@@ -16,7 +17,7 @@ struct Reference {
 }
 
 /// The modified tables; `None` if they cannot be determined.
-pub(super) fn of(mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
+pub(super) fn of(ctx: PlanContext<'_>, mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
     let updates = c.eat("UPDATE");
     if !updates && !c.eat("DELETE") {
         return None;
@@ -26,7 +27,7 @@ pub(super) fn of(mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
         let tables = references(&mut c)?;
         return match tables.as_slice() {
             [only] => Some(vec![only.table.clone()]),
-            _ => c.eat("SET").then(|| assigned(&mut c, &tables))?,
+            _ => c.eat("SET").then(|| assigned(ctx, &mut c, &tables))?,
         };
     }
     let names = if c.eat("FROM") {
@@ -109,18 +110,25 @@ fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
     })
 }
 
-/// The tables whose columns SET assigns; `None` unless every column is qualified.
-fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>> {
+/// The tables whose columns SET assigns; `None` if that of any column is uncertain.
+fn assigned(
+    ctx: PlanContext<'_>,
+    c: &mut Cursor<'_>,
+    tables: &[Reference],
+) -> Option<Vec<ObjectName>> {
     let mut out: Vec<ObjectName> = Vec::new();
     loop {
         let mut name = c.object_name()?;
-        if c.eat_op(Op::Dot) {
+        let table = if c.eat_op(Op::Dot) {
             c.name()?;
-        } else {
+            resolve_table(&name, tables)?
+        } else if let Some(qualifier) = name.database.take() {
             // The two parts were the table and the column.
-            name.name = name.database.take()?;
-        }
-        let table = resolve_table(&name, tables)?;
+            name.name = qualifier;
+            resolve_table(&name, tables)?
+        } else {
+            table_with_column(ctx, &name.name, tables)?
+        };
         if !out.contains(&table) {
             out.push(table);
         }
@@ -129,6 +137,29 @@ fn assigned(c: &mut Cursor<'_>, tables: &[Reference]) -> Option<Vec<ObjectName>>
             return Some(out);
         }
     }
+}
+
+/// The only table that has `column`; `None` unless the catalog knows the columns of all `tables`.
+fn table_with_column(
+    ctx: PlanContext<'_>,
+    column: &str,
+    tables: &[Reference],
+) -> Option<ObjectName> {
+    sql::budget::spend(tables.len());
+    let mut found = None;
+    for reference in tables {
+        let table = ctx.table(&reference.table)?;
+        let has_column = table.definition.column(column).is_some();
+        // A server may match other names that are not ASCII.
+        let has_plain_names = table.definition.columns.iter().all(|c| c.name.is_ascii());
+        if table.is_view() || !has_plain_names || has_column && found.is_some() {
+            return None;
+        }
+        if has_column {
+            found = Some(reference.table.clone());
+        }
+    }
+    found
 }
 
 /// Resolves `name` among `tables`; `None` if it is unknown or ambiguous.
