@@ -167,7 +167,7 @@ mod tests {
         let plain = form("OBJECT;ARRAY,STRING,INTEGER;DOUBLE,OBJECT", text);
         assert_eq!(plain, DocumentForm::Text);
         let typed = form("OBJECT;ARRAY,STRING,DECIMAL;DOUBLE,OBJECT", text);
-        let path = scalar::hex(br#"$."a"[1]."c""#);
+        let path = crate::literal::hex(br#"$."a"[1]."c""#);
         let wanted = format!("JSON_REPLACE(CAST(? AS JSON),_utf8mb4 x'{path}',2.)");
         assert!(matches!(typed, DocumentForm::Expression { sql, .. } if sql == wanted));
     }
