@@ -396,6 +396,7 @@ async fn run_parts(
                 ok.last_insert_id = insert_id::evaluated(read).unwrap_or(0);
             }
         }
+        ok.last_insert_id = combine_ok(write, &responses).last_insert_id;
     }
     Ok(WriteResult {
         ok,
