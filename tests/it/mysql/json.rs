@@ -97,8 +97,7 @@ async fn mysql_json_hints_and_variables_match_a_single_server() {
         servers.push(MySql::start(&dir, &["--performance-schema=ON"]).await);
     }
     let shards = Vec::from_iter(servers[..2].iter().map(shard));
-    let ids = [("SHARDWRIGHT_PROXY__EXPLICIT_IDS", "true")];
-    let proxy = ProxyProcess::start_with_env("mysql-documents-proxy", &shards, &users(), &ids);
+    let proxy = ProxyProcess::start("mysql-documents-proxy", &shards, &users());
     let ours = async || connect_as(proxy.port, "sha2", PASSWORD).await;
     let pair = async |name| {
         let pair = Pair::between(ours().await, connect(servers[2].port).await, name);
@@ -114,7 +113,8 @@ async fn mysql_json_hints_and_variables_match_a_single_server() {
         let set = format!("UPDATE js SET j = (SELECT JSON_ARRAY({value}) FROM typed) WHERE id = 1");
         c.query_drop(set).await.unwrap();
         let added = format!("INSERT INTO js SELECT 900, JSON_ARRAY({value}), 1 FROM typed");
-        for sql in [WRITES[0], &added] {
+        let staged = "UPDATE IGNORE js SET n = 1 ORDER BY id LIMIT 200";
+        for sql in [staged, &added] {
             let (code, text) = error_of(&mut c, sql).await;
             assert!(code == 1235 && text.contains("JSON document"), "{text}");
         }
