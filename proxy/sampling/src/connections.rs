@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 /// Idle connections, over all servers and accounts.
 const IDLE_MAX: usize = 16;
-/// An idle connection is closed after this time.
-const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
+/// An idle connection is closed after this time. A saturated server is sampled rarely, and should not pay for
+/// a login each time.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// A server's address and an account.
 type Target = (String, AccountId);
