@@ -75,6 +75,7 @@ backup         10 restores to random times in each mode and on MySQL 8.4; S3; ph
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
+gather         the corpora and the locking tests with forced gather, on MariaDB and MySQL 8.4 (needs micromamba)
 applications   Gitea, MediaWiki, Django, Spring Batch, and dump and archive tools (needs micromamba)
 package        the Debian package, the tarball, the image and the Compose file (needs micromamba, root)
 ansible        install, upgrade and scale-out on four containers, under transfers (needs root)
@@ -120,6 +121,12 @@ soak_part() {
         SHARDWRIGHT_COMPARE=$shards SHARDWRIGHT_BENCHMARKS=$target/benchmarks \
           run "compare-$shards" "--test it" schemas:: --show-output || return
       done ;;
+    gather) (
+      # A gather is never pipelined, so repeating each read would show nothing new.
+      unset SHARDWRIGHT_SOAK
+      export SHARDWRIGHT_FORCE_GATHER=1
+      run "$1" "--test it" $(grep '^[a-z]' tests/forced_gather.txt) &&
+        THREADS=1 on_mysql 8.4 mysql::corpora mysql::locks ) ;;
     applications)
       make install-application-tools && tests/applications/install.sh "$target/applications" || return
       export SHARDWRIGHT_APPLICATIONS=$target/applications

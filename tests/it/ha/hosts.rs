@@ -1,7 +1,7 @@
 //! Processes on hosts of their own: network namespaces joined by a router that can drop their packets.
 
 use super::disk::Disk;
-use crate::harness::cluster::cached_install_env;
+use crate::harness::cluster::{cached_install_env, open_session};
 use crate::harness::wait::eventually;
 use crate::operation::peers::signal;
 use mysql_async::{Conn, OptsBuilder};
@@ -192,7 +192,7 @@ pub async fn try_connect(address: &str) -> Result<Conn, mysql_async::Error> {
     let options = OptsBuilder::default()
         .ip_or_hostname(address)
         .prefer_socket(false);
-    Conn::new(options.user(Some(MANAGER.0)).pass(Some(MANAGER.1))).await
+    open_session(options.user(Some(MANAGER.0)).pass(Some(MANAGER.1))).await
 }
 
 impl Drop for Host {

@@ -246,7 +246,26 @@ pub async fn try_connect(
         .user(Some(user))
         .pass(Some(password))
         .prefer_socket(false);
-    Conn::new(opts).await
+    open_session(opts).await
+}
+
+/// Returns true if the environment makes every session on a proxy use the general fallback plan.
+pub fn is_gather_forced() -> bool {
+    std::env::var_os("SHARDWRIGHT_FORCE_GATHER").is_some()
+}
+
+/// Connects to a server, or to a proxy with the plan that the environment selects.
+pub async fn open_session(options: OptsBuilder) -> Result<Conn, mysql_async::Error> {
+    const UNKNOWN_VARIABLE: u16 = 1193;
+    if is_gather_forced() {
+        let statements = vec!["SET shardwright_query_plan = 'gather'"];
+        match Conn::new(options.clone().init(statements)).await {
+            // Only a proxy has the variable.
+            Err(mysql_async::Error::Server(e)) if e.code == UNKNOWN_VARIABLE => {}
+            session => return session,
+        }
+    }
+    Conn::new(options).await
 }
 
 /// Connects to the shared proxy, then creates and selects a new database. Returns the connection and the

@@ -20,6 +20,7 @@ pub enum Condition {
     MySql9,
     Postgres,
     Compensating,
+    Gather,
     Text,
     Prepared,
     Shards(usize),
@@ -34,6 +35,7 @@ impl Condition {
             "mysql-9" => Condition::MySql9,
             "postgres" => Condition::Postgres,
             "compensating" => Condition::Compensating,
+            "gather" => Condition::Gather,
             "text" => Condition::Text,
             "prepared" => Condition::Prepared,
             _ => match word.strip_suffix("-shards") {
