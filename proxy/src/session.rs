@@ -43,6 +43,7 @@ use self::outcome::LastStatement;
 use self::prepared_statements::Statements;
 use self::settings::SessionSettings;
 use crate::auto_increment::SessionIds;
+use crate::cached_plan::WriteSet;
 use crate::registry::SessionInfo;
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -55,6 +56,7 @@ use shard::account::AccountId;
 use shard::{ConnClass, Lease, ReplySlot, ShardError};
 use sql::Lexed;
 use stats::trace::TraceContext;
+use std::ops::DerefMut;
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::caps::*;
@@ -96,6 +98,15 @@ impl Session {
     pub(crate) fn has_short_sort_length(&self) -> bool {
         let is_set = self.client.settings.all.get("max_sort_length").is_some();
         is_set || self.worker.default_sort_bytes.get() < shard::defaults::DEFAULT_SORT_BYTES
+    }
+
+    /// Lends the session to a statement or step that has its own write set. The enclosing one applies again
+    /// when the guard is dropped, even by cancellation.
+    pub(crate) fn with_write_set(&mut self, own: WriteSet) -> impl DerefMut<Target = &mut Self> {
+        let enclosing = self.client.statement.write_set.replace(own);
+        scopeguard::guard(self, move |s| {
+            s.client.statement.write_set = enclosing.into()
+        })
     }
 
     /// Creates the session of a client that has just logged in.

@@ -104,13 +104,8 @@ async fn on_one_shard(
         types,
         rows: rows.to_vec(),
     }));
-    s.client
-        .statement
-        .write_set
-        .replace(run.plan.changes.clone());
-    let done = leased::write(s, shard, &request, run).await;
-    s.client.statement.write_set.replace(Default::default());
-    done
+    let s = &mut **s.with_write_set(run.plan.changes.clone());
+    leased::write(s, shard, &request, run).await
 }
 
 /// Totals over all executions of the command.

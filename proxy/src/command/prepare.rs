@@ -27,7 +27,7 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
     let mut plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
     if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {
         let replanned =
-            exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, (text, &lexed)).await?;
+            exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, text, &lexed).await?;
         (catalog, plan, lexed) = (replanned.catalog, replanned.plan, replanned.lexed);
     }
     let run = Run::new(text, &lexed, &plan, &catalog);

@@ -31,7 +31,7 @@ pub(crate) struct StatementContext {
     pub profile: Profile,
     /// The value of NOW(), computed on first use.
     pub time: OnceCell<Option<String>>,
-    /// The tables that the innermost running statement may modify.
+    /// The tables that the innermost running statement may modify; `Session::with_write_set` scopes it.
     pub write_set: RefCell<WriteSet>,
     /// Size of one row image, if the statement is undo-logged.
     pub image_bytes: Cell<u64>,

@@ -79,7 +79,7 @@ pub(super) async fn plan_after_cutover<'t>(
     let planned = PlannedText::current(s, text)?;
     match &planned.plan.resharding {
         Some(held) if !cutover_buffer::may_proceed(s, held, &planned.plan)? => {
-            let waiting = cutover_buffer::wait_for_cutover(s, held, (text, &planned.lexed));
+            let waiting = cutover_buffer::wait_for_cutover(s, held, text, &planned.lexed);
             Box::pin(waiting).await
         }
         _ => Ok(planned),

@@ -35,11 +35,9 @@ pub(super) async fn run(
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
             check_safe_update(&s.worker, &plan.changes)?;
-            let outer = s.client.statement.write_set.replace(plan.changes.clone());
+            let s = &mut **s.with_write_set(plan.changes.clone());
             // Send the whole text, with the inner statement's requirements for the connection.
-            let done = leased::run(s, shard, None, Run { plan, ..run }).await;
-            s.client.statement.write_set.replace(outer);
-            let done = done?;
+            let done = leased::run(s, shard, None, Run { plan, ..run }).await?;
             if !plan.flags.stored_code
                 && let Some(branch) = s.branches.get(shard)
             {

@@ -35,7 +35,7 @@ pub(crate) async fn run_admitted(
     s.client.set_plan(run.plan);
     let replanned = match &run.plan.resharding {
         Some(moving) if !cutover_buffer::may_proceed(s, moving, run.plan)? => {
-            let replanned = cutover_buffer::wait_for_cutover(s, moving, (run.text, run.lexed));
+            let replanned = cutover_buffer::wait_for_cutover(s, moving, run.text, run.lexed);
             Box::pin(replanned).await?
         }
         _ => return run_and_record(s, run, execute).await,
@@ -161,15 +161,12 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
     if s.branches.is_on_replica() {
         Box::pin(replica_read::check_transaction(s, run)).await?;
     }
-    let statement = &s.client.statement;
-    let outer = statement.write_set.replace(run.plan.changes.clone());
-    let is_nested = statement.cross_shard_use.is_some();
+    let is_nested = s.client.statement.cross_shard_use.is_some();
     let had_used_no_table = s.branches.has_used_no_table || !s.branches.is_begun();
     s.branches.has_used_no_table = had_used_no_table;
-    let mut done = execute(s, run).await;
+    let mut done = execute(&mut s.with_write_set(run.plan.changes.clone()), run).await;
     s.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
     s.client.statement.cross_shard_use.take_if(|_| !is_nested);
-    s.client.statement.write_set.replace(outer);
     if run.plan.flags.named_locks {
         Box::pin(named_locks::update(s, run)).await;
     }

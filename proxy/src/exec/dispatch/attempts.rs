@@ -66,7 +66,9 @@ impl Attempts {
         operator: Operator,
         run: Run<'_>,
     ) -> Option<ExecResult> {
-        if let (Some(error), Operator::Gather(_)) = (self.gather_error.take(), &operator) {
+        if let Some(error) = self.gather_error.take()
+            && matches!(operator, Operator::Gather(_))
+        {
             return Some(Err(error));
         }
         let attempt = async {
@@ -123,17 +125,17 @@ impl Attempts {
             self.slot = gather_slot(s, &operator).await?;
         }
         if self.protection == Protection::None {
-            self.protection = if snapshot::open_for_read(s, (f, &operator), run).await? {
+            self.protection = if snapshot::open_for_read(s, f, &operator, run).await? {
                 Protection::Snapshot
             } else {
                 Protection::KeyMoveWatch
             };
-            key_moves::begin(s, (f, &operator), run).await?;
+            key_moves::begin(s, f, &operator, run).await?;
         }
         // The proxy's own time must not be attributed to a shard. It includes that of the inputs.
-        let merged = s.client.statement.merged;
-        let (attempt, busy) = timed(run_operator(s, &operator, run, tree)).await;
-        s.client.statement.merged = merged + busy;
+        let mut merged = s.client.statement.merged;
+        let attempt = timed(&mut merged, run_operator(s, &operator, run, tree)).await;
+        s.client.statement.merged = merged;
         attempt
     }
 
@@ -209,10 +211,10 @@ fn with_join_advice(f: &QueryPlan, error: ExecError) -> ExecError {
         .cross_shard
         .as_ref()
         .and_then(|c| c.read.join_advice.as_ref());
-    if let (ExecError::Error(e), Some((tables, change))) = (&error, advice)
+    if let ExecError::Error(e) = &error
+        && let Some((tables, change)) = advice.cloned()
         && let &Cause::Read(ReadError::GatherLimit { max, what, setting }) = e.cause()
     {
-        let (tables, change) = (tables.clone(), change.clone());
         return ReadError::JoinTooLarge {
             tables,
             max,
@@ -225,14 +227,14 @@ fn with_join_advice(f: &QueryPlan, error: ExecError) -> ExecError {
     error
 }
 
-/// Runs `work` and measures the time spent polling it, which excludes waits.
-async fn timed<T>(work: impl Future<Output = T>) -> (T, Duration) {
-    let (mut work, mut busy) = (pin!(work), Duration::ZERO);
+/// Runs `work` and adds to `busy` the time spent polling it, which excludes waits.
+async fn timed<T>(busy: &mut Duration, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
     let done = poll_fn(|cx| {
         let began = Instant::now();
         let polled = work.as_mut().poll(cx);
-        busy += began.elapsed();
+        *busy += began.elapsed();
         polled
     });
-    (done.await, busy)
+    done.await
 }

@@ -35,10 +35,8 @@ pub(crate) fn may_proceed(
     check_snapshot(s, moving, plan)?;
     let is_open = |t: &ReshardedTable| {
         // DDL waits for an ALTER TABLE through the DDL lock, or resumes it.
-        let is_ddl = matches!(
-            (t.buffering, statement),
-            (Buffering::Alter(_), Statement::Ddl(_))
-        );
+        let is_ddl =
+            matches!(t.buffering, Buffering::Alter(_)) && matches!(statement, Statement::Ddl(_));
         is_ddl || !t.is_buffering() || t.job.is_some_and(|job| s.branches.has_claim(job))
     };
     // A session with a claim never waits, because the cutover waits for it.
@@ -70,16 +68,13 @@ fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
         if s.branches.has_claim(job) {
             continue;
         }
-        let (catalog, info) = (s.worker.catalog(), &s.client.info);
+        let catalog = s.worker.catalog();
+        let info = &s.client.info;
         let is_ddl = matches!(statement, Statement::Ddl(_));
-        if catalog
-            .reshards
-            .get(&job)
-            .is_some_and(|r| !r.phase.is_buffering())
-            || catalog
-                .jobs
-                .get(&job)
-                .is_some_and(|j| !j.is_buffering() && !is_ddl)
+        let reshard = catalog.reshards.get(&job);
+        let alter = catalog.jobs.get(&job).filter(|_| !is_ddl);
+        if reshard.is_some_and(|r| !r.phase.is_buffering())
+            || alter.is_some_and(|j| !j.is_buffering())
         {
             let name = Rc::new(IdentifierSet::default().with(Some(&claims_on(job))));
             let using = s
@@ -116,13 +111,15 @@ fn check_snapshot(s: &Session, moving: &ReshardState, plan: &CachedPlan) -> Resu
 pub(crate) async fn wait_for_cutover<'t>(
     s: &mut Session,
     moving: &ReshardState,
-    (text, lexed): (&'t [u8], &Lexed),
+    text: &'t [u8],
+    lexed: &Lexed,
 ) -> Result<PlannedText<'t>, ExecError> {
     let worker = s.worker.clone();
-    let limit_ms = worker.shared.config.cutover_wait_ms.get();
+    let limit = worker.shared.config.cutover_wait_ms.millis();
     let mut updates = worker.shared.meta.watch();
     let opened = async {
-        let (mut deadline, mut restores) = (Instant::now() + Duration::from_millis(limit_ms), 0);
+        let mut deadline = Instant::now() + limit;
+        let mut restores = 0;
         loop {
             let catalog = updates.borrow_and_update().clone();
             worker.set_catalog(catalog);
@@ -134,8 +131,8 @@ pub(crate) async fn wait_for_cutover<'t>(
                     && may_keep_tables(s, &planned.plan.statement)
                     && Instant::now() < deadline
                 {
-                    let (began, patience) = (Instant::now(), Duration::from_millis(limit_ms / 2));
-                    worker.restore_after_cutover(&log, patience).await;
+                    let began = Instant::now();
+                    worker.restore_after_cutover(&log, limit / 2).await;
                     restores += 1;
                     if restores <= FREE_RESTORES {
                         deadline += began.elapsed();
@@ -145,7 +142,8 @@ pub(crate) async fn wait_for_cutover<'t>(
                 return Ok(planned);
             }
             if Instant::now() >= deadline {
-                let (table, waited_ms) = (moving.table(), limit_ms);
+                let table = moving.table();
+                let waited_ms = limit.as_millis() as u64;
                 return Err(MetadataError::CutoverTimeout { table, waited_ms }.into());
             }
             // The buffering for an ALTER TABLE can expire without a new catalog.

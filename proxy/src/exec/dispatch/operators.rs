@@ -24,7 +24,7 @@ pub(super) fn run_operator<'a>(
         }
         let profiled = s.client.statement.profile.enter(properties.name, b"");
         let is_hidden =
-            properties.needs_read_views && snapshot::open_hidden(s, (tree.plan, operator));
+            properties.needs_read_views && snapshot::open_hidden(s, tree.plan, operator);
         let attempt = execute(s, operator, run, tree).await;
         if is_hidden {
             snapshot::close_hidden(s, attempt.as_ref().ok()).await;

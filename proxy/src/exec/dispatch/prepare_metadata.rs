@@ -1,7 +1,7 @@
 //! Column and parameter metadata of a statement being prepared, obtained from a shard.
 
 use super::planned_statement::PlannedText;
-use super::temporary_join::{missed_table, owning_shard};
+use super::temporary_join::{missed_table, owning_shard, table_exists};
 use crate::cached_plan::CachedPlan;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
@@ -47,7 +47,9 @@ async fn describe_text(
     let text = replaced.as_deref().unwrap_or(text);
     match prepare_on(s, shard, text, plan, is_one_off).await {
         Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => {
-            if let Some(table) = Box::pin(missed_table(s, &err, run)).await? {
+            if let Some(table) = missed_table(&err, run)
+                && Box::pin(table_exists(s, &table, run)).await?
+            {
                 let refusal = ReadError::CrossShardTemporary {
                     table: table.to_string(),
                 };

@@ -3,19 +3,20 @@
 use super::attempts::Attempts;
 use super::plan_choice::context;
 use super::replica_read::{self, ReplicaRead};
+use super::temporary_join::{TemporaryJoin, missed_table};
 use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
 use crate::exec::system::schema_tables;
 use crate::exec::transaction::procedure_check;
 use crate::exec::{Run, any_shard, shard_without_tables};
-use crate::session::{ExecResult, Session};
+use crate::session::{ExecResult, Session, shard_error};
 use crate::worker::failover_buffer::Progress;
 use catalog::ShardId;
 use errors::{Cause, ReadError};
 use futures_util::future::LocalBoxFuture;
 use router::plan::select::strategy::PlanChoice;
-use router::{Operator, QueryPlan, Refusal, Target};
+use router::{Operator, Plan, QueryPlan, Refusal, Target};
 
 /// Runs a query plan on the instances that the enclosing statement uses.
 pub(crate) fn run_query_plan<'a>(
@@ -27,7 +28,7 @@ pub(crate) fn run_query_plan<'a>(
 }
 
 /// Binds and runs operators until one produces the result or fails. Each round rules something out: a
-/// strategy, the cached estimates or the replicas.
+/// strategy, the cached estimates, the replicas, or a plan that lacks a temporary table of the session.
 pub(super) async fn run_with_fallbacks(
     s: &mut Session,
     f: &QueryPlan,
@@ -38,20 +39,27 @@ pub(super) async fn run_with_fallbacks(
     let keeps_next = run.plan.flags.keeps_conditions && !s.branches.in_transaction();
     let next = s.branches.next.take_if(|_| keeps_next);
     let mut without_cursor = None;
-    if let Some(bound) = run.bound
-        && run.wants_cursor()
-        && declines_cursor(s, f, run).await
-    {
-        // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
-        if let Some(statement) = bound.cursor_owner {
-            close_cursor(s, statement);
-        }
-        without_cursor = Some(Box::new(bound.without_cursor()));
-    }
-    let bound = without_cursor.as_deref().or(run.bound);
-    let run = Run { bound, ..run };
+    let mut join: Option<TemporaryJoin> = None;
     let mut attempts: Option<Box<Attempts>> = None;
+    let bound = run.bound;
     let done = loop {
+        let run = join.as_ref().map_or(run, |join| join.in_place_of(run));
+        let f = match &run.plan.plan {
+            Plan::Query(replanned) if join.is_some() => replanned,
+            _ => f,
+        };
+        if let Some(bound) = bound
+            && run.wants_cursor()
+            && without_cursor.is_none()
+            && declines_cursor(s, f, run).await
+        {
+            // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
+            if let Some(statement) = bound.cursor_owner {
+                close_cursor(s, statement);
+            }
+            without_cursor = Some(Box::new(bound.without_cursor()));
+        }
+        let run = run.with_bound(without_cursor.as_deref().or(bound));
         let choice = attempts.as_ref().map(|a| a.choice).unwrap_or_default();
         let done = match bind(s, f, choice, run).await {
             Ok(Operator::One(shard)) => run_on_shard(s, f, shard, run).await,
@@ -73,10 +81,19 @@ pub(super) async fn run_with_fallbacks(
             Box::pin(attempts.finish(s, &done, run)).await;
         }
         let needs_primaries = |read| replica_read::end(s, read, &done);
-        if !replicas.take().is_some_and(needs_primaries) {
-            break done;
+        if replicas.take().is_some_and(needs_primaries) {
+            Box::pin(s.branches.rollback_all()).await;
+            continue;
         }
-        Box::pin(s.branches.rollback_all()).await;
+        let Some(table) = shard_error(&done).and_then(|err| missed_table(err, run)) else {
+            break done;
+        };
+        let planned = Box::pin(TemporaryJoin::plan(s, &table, run)).await;
+        match planned {
+            Ok(None) => break done,
+            Ok(planned) => join = planned,
+            Err(error) => break Err(error),
+        }
     };
     if next.is_some() {
         s.branches.next = next;

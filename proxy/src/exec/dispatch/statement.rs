@@ -3,7 +3,8 @@
 use super::admission::run_admitted;
 use super::planned_statement::PlannedText;
 use super::query_plan::run_with_fallbacks;
-use super::{insert, missing_object, replica_read, stored_functions, temporary_join};
+use super::temporary_join::TemporaryJoin;
+use super::{insert, missing_object, replica_read, stored_functions};
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
 use crate::exec::system::{account_tables, server_tables, virtual_tables};
@@ -25,11 +26,9 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
         return Box::pin(set_var_hints::run(s, run, run_substitute)).await;
     }
     let is_routed = matches!(&run.plan.plan, Plan::Query(_) | Plan::Insert(_));
-    let mut may_have_temporary = false;
     let has_unknown_table = matches!(&run.plan.plan, Plan::Temporary(_));
     if (is_routed || has_unknown_table) && !run.plan.tables.is_empty() {
-        may_have_temporary = s.branches.iter().any(|b| b.pins.may_have_tables());
-        if may_have_temporary {
+        if s.branches.iter().any(|b| b.pins.may_have_tables()) {
             Box::pin(temporary_tables::check_shadowed(s, run)).await?;
         }
         if s.client.transactions.consistent_read.is_on() {
@@ -38,15 +37,11 @@ pub(crate) async fn execute(s: &mut Session, run: Run<'_>) -> ExecResult {
     }
     let flags = run.plan.flags;
     // Sequences count as non-deterministic.
-    let done = if (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
+    if (flags.stored_code || flags.non_deterministic) && !run.plan.tables.is_empty() {
         Box::pin(with_stored_objects(s, run)).await
     } else {
         dispatch_plan(s, run).await
-    };
-    if may_have_temporary && is_routed {
-        return Box::pin(temporary_join::retry_if_missed(s, done, run, dispatch_plan)).await;
     }
-    done
 }
 
 /// Executes a statement that may use stored functions or sequences, which the catalog does not track.
@@ -71,7 +66,10 @@ async fn dispatch_plan(s: &mut Session, run: Run<'_>) -> ExecResult {
             Box::pin(with_session_values(s, run)).await
         }
         Plan::Insert(i) => Box::pin(insert::run(s, i, run)).await,
-        Plan::Temporary(t) => Box::pin(temporary_join::run(s, t, run, dispatch_plan)).await,
+        Plan::Temporary(t) => match Box::pin(TemporaryJoin::plan(s, &t.table, run)).await? {
+            Some(join) => Box::pin(dispatch_plan(s, join.in_place_of(run))).await,
+            None => Err(t.refusal.clone().into()),
+        },
         Plan::Refuse(r) => Err(r.clone().into()),
         _ => Box::pin(run_on_system_tables(s, run)).await,
     }

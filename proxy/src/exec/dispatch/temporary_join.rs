@@ -3,117 +3,94 @@
 //! Such a statement is planned again, against a private catalog in which the temporary table is an unsharded
 //! table of its shard. The usual operators then run it on the session's own connections.
 
-use super::admission::Executor;
 use super::missing_object::missing_table;
+use crate::cached_plan::CachedPlan;
 use crate::exec::backend::leased;
 use crate::exec::read::gather::source::run_steps;
 use crate::exec::{Run, new_plan};
 use crate::session::branch::Branch;
-use crate::session::{ExecError, ExecResult, Session, shard_error};
-use catalog::{ShardId, TableName};
+use crate::session::{ExecError, Session};
+use catalog::{Catalog, ShardId, TableName};
 use errors::ReadError;
+use router::Plan;
 use router::parse::statement_flags::StoredCalls;
 use router::plan::select::strategy::{Strategies, Strategy};
-use router::plan::{TemporaryPlan, with_temporary_table};
+use router::plan::with_temporary_table;
 use shard::{ServerConn, ShardError};
+use std::rc::Rc;
 use std::sync::Arc;
 use wire::reply::ErrPacket;
 
 /// ER_NO_SUCH_TABLE.
 const NO_SUCH_TABLE: u16 = 1146;
 
-/// Runs a statement that names a table which may be a temporary table of the session.
-pub(crate) async fn run(
-    s: &mut Session,
-    plan: &TemporaryPlan,
-    run: Run<'_>,
-    dispatch: impl Executor,
-) -> ExecResult {
-    if !table_exists(s, &plan.table, run).await? {
-        return Err(plan.refusal.clone().into());
-    }
-    run_with_table(s, &plan.table, run, dispatch).await
+/// The plan of one execution, and the private catalog for which it was made. It is not admitted again, so
+/// the statement's write set never has a temporary table.
+pub(super) struct TemporaryJoin {
+    plan: Rc<CachedPlan>,
+    catalog: Arc<Catalog>,
 }
 
-/// Runs the statement with one more table in its catalog. It is not admitted again, so its write set never
-/// has a temporary table.
-async fn run_with_table(
-    s: &mut Session,
-    name: &TableName,
-    run: Run<'_>,
-    dispatch: impl Executor,
-) -> ExecResult {
-    // A gather with named locks takes the session's connection away.
-    let Some(owner) = owning_shard(s).filter(|_| !run.plan.flags.named_locks) else {
-        let table = name.to_string();
-        return Err(ReadError::CrossShardTemporary { table }.into());
-    };
-    s.client.statement.temporary_shard = Some(owner);
-    let columns = run_steps(s, None, async |mut sources| {
+impl TemporaryJoin {
+    /// Plans the statement with the table `name` and all further temporary tables that the planner asks for.
+    /// Returns `None` if the session has no such table.
+    pub(super) async fn plan(
+        s: &mut Session,
+        name: &TableName,
+        run: Run<'_>,
+    ) -> Result<Option<Self>, ExecError> {
+        if !table_exists(s, name, run).await? {
+            return Ok(None);
+        }
+        // A gather with named locks takes the session's connection away.
+        let Some(owner) = owning_shard(s).filter(|_| !run.plan.flags.named_locks) else {
+            let table = name.to_string();
+            return Err(ReadError::CrossShardTemporary { table }.into());
+        };
+        s.client.statement.temporary_shard = Some(owner);
         let read = async |conn: &mut ServerConn| schema::read::temporary_columns(conn, name).await;
-        Ok(sources
-            .conn(owner)
-            .await?
-            .ignoring_state_changes(read)
-            .await?)
-    });
-    let catalog = &Arc::new(with_temporary_table(
-        run.catalog,
-        name,
-        owner,
-        columns.await?,
-    ));
-    let sql = (run.text, run.lexed);
-    let plan = &*new_plan(&s.worker, &s.client, catalog, sql, StoredCalls::Unknown);
-    if plan.statement == sql::Statement::Update {
-        // Only now is it known whose columns are assigned.
-        s.client.authorize(catalog, &plan.privileges)?;
+        let columns = run_steps(s, None, async |mut sources| {
+            let conn = sources.conn(owner).await?;
+            Ok(conn.ignoring_state_changes(read).await?)
+        });
+        let columns = columns.await?;
+        let catalog = Arc::new(with_temporary_table(run.catalog, name, owner, columns));
+        let sql = (run.text, run.lexed);
+        let plan = new_plan(&s.worker, &s.client, &catalog, sql, StoredCalls::Unknown);
+        if plan.statement == sql::Statement::Update {
+            // Only now is it known whose columns are assigned.
+            s.client.authorize(&catalog, &plan.privileges)?;
+        }
+        if !plan.flags.changes_rows {
+            // The other strategies describe or estimate a query on connections that lack the table.
+            plan.unsupported
+                .set(Strategies::ALL_BUT_GATHER.without(Strategy::Subqueries));
+        }
+        let join = Self { plan, catalog };
+        match &join.plan.plan {
+            Plan::Query(_) => Ok(Some(join)),
+            Plan::Temporary(next) => {
+                let planned = Box::pin(Self::plan(s, &next.table, join.in_place_of(run))).await?;
+                Ok(Some(planned.ok_or_else(|| next.refusal.clone())?))
+            }
+            Plan::Refuse(refusal) => Err(refusal.clone().into()),
+            _ => Ok(None),
+        }
     }
-    if !plan.flags.changes_rows {
-        // The other strategies describe or estimate a query on connections that lack the table.
-        plan.unsupported
-            .set(Strategies::ALL_BUT_GATHER.without(Strategy::Subqueries));
+
+    /// Returns the same execution with this plan, which is a query plan.
+    pub(super) fn in_place_of<'a>(&'a self, mut run: Run<'a>) -> Run<'a> {
+        run.plan = &self.plan;
+        run.catalog = &self.catalog;
+        run
     }
-    Box::pin(dispatch(
-        s,
-        Run {
-            plan,
-            catalog,
-            ..run
-        },
-    ))
-    .await
 }
 
-/// Runs a statement again if its shard has reported a temporary table of the session as missing. Statements
-/// on one shard's tables are routed without parsing, so the planner has not seen that name.
-pub(super) async fn retry_if_missed(
-    s: &mut Session,
-    done: ExecResult,
-    run: Run<'_>,
-    dispatch: impl Executor,
-) -> ExecResult {
-    let Some(err) = shard_error(&done) else {
-        return done;
-    };
-    let Some(table) = missed_table(s, err, run).await? else {
-        return done;
-    };
-    run_with_table(s, &table, run, dispatch).await
-}
-
-/// Returns the table that `err` reports as missing, if it is a temporary table of the session.
-pub(super) async fn missed_table(
-    s: &mut Session,
-    err: &ErrPacket,
-    run: Run<'_>,
-) -> Result<Option<TableName>, ExecError> {
+/// Returns the table that `err` reports as missing, if the statement may be run again. Statements on one
+/// shard's tables are routed without parsing, so the planner has not seen that name.
+pub(super) fn missed_table(err: &ErrPacket, run: Run<'_>) -> Option<TableName> {
     // Stored code may have had effects before it failed.
-    let is_plain = !run.plan.flags.stored_code && !run.plan.tables.is_empty();
-    let Some(table) = missing_table(err).filter(|_| is_plain) else {
-        return Ok(None);
-    };
-    Ok(table_exists(s, &table, run).await?.then_some(table))
+    missing_table(err).filter(|_| !run.plan.flags.stored_code && !run.plan.tables.is_empty())
 }
 
 /// Returns the shard on which the session has, or may have, temporary tables.
@@ -125,7 +102,11 @@ pub(crate) fn owning_shard(s: &Session) -> Option<ShardId> {
 }
 
 /// Returns true if the session's connection has a table that the catalog lacks.
-async fn table_exists(s: &mut Session, name: &TableName, run: Run<'_>) -> Result<bool, ExecError> {
+pub(super) async fn table_exists(
+    s: &mut Session,
+    name: &TableName,
+    run: Run<'_>,
+) -> Result<bool, ExecError> {
     let Some(owner) = owning_shard(s).filter(|_| !run.catalog.tables.contains_key(name)) else {
         return Ok(false);
     };

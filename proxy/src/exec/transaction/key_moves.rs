@@ -18,7 +18,8 @@ use txn::key_moves::MoveStatus;
 /// Starts watching for key moves before a cross-shard statement. [`end`] must follow, even on failure.
 pub(crate) async fn begin(
     s: &mut Session,
-    (f, operator): (&QueryPlan, &Operator),
+    f: &QueryPlan,
+    operator: &Operator,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
     let locks = matches!(f.access, Access::Write | Access::LockingRead) || f.flags.locking;

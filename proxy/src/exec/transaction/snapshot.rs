@@ -42,7 +42,7 @@ impl Unbegun {
     }
 
     /// Returns the hidden transaction around an autocommit read.
-    fn hidden(s: &Session, (f, operator): (&QueryPlan, &Operator)) -> Self {
+    fn hidden(s: &Session, f: &QueryPlan, operator: &Operator) -> Self {
         // The statement that remains after its subqueries may be a broadcast join too.
         let may_broadcast = match operator {
             Operator::Broadcast(_) => true,
@@ -95,14 +95,15 @@ pub(crate) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), ExecError>
 /// if that has opened a hidden transaction, which the caller ends.
 pub(crate) async fn open_for_read(
     s: &mut Session,
-    (f, operator): (&QueryPlan, &Operator),
+    f: &QueryPlan,
+    operator: &Operator,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
     let is_hidden = is_autocommit_read(s, f);
     let is_wanted = match s.client.transactions.consistent_read {
         ConsistentRead::Off => false,
         ConsistentRead::Auto => {
-            is_plain_aggregate(s, (f, operator), run) && (is_hidden || is_first_read(s))
+            is_plain_aggregate(s, f, operator, run) && (is_hidden || is_first_read(s))
         }
         // Transactions got their snapshot when they began.
         ConsistentRead::On => is_hidden,
@@ -111,7 +112,7 @@ pub(crate) async fn open_for_read(
         // The session's own connections keep a read view only in a transaction.
         let is_in_session =
             s.client.statement.temporary_shard.is_some() && f.access == Access::Read;
-        return Ok(is_in_session && open_hidden(s, (f, operator)));
+        return Ok(is_in_session && open_hidden(s, f, operator));
     }
     let shards = match f.access {
         Access::Read => operator.properties().read_shards().to_vec(),
@@ -122,7 +123,7 @@ pub(crate) async fn open_for_read(
         return Ok(false);
     }
     let (transaction, tables) = if is_hidden {
-        (Unbegun::hidden(s, (f, operator)), read_tables(run))
+        (Unbegun::hidden(s, f, operator), read_tables(run))
     } else {
         (Unbegun::of(&s.branches), TableBits::ALL)
     };
@@ -132,13 +133,13 @@ pub(crate) async fn open_for_read(
 
 /// Opens a hidden transaction in which each shard keeps one read view from its first read. Returns false if
 /// the statement needs none.
-pub(crate) fn open_hidden(s: &mut Session, (f, operator): (&QueryPlan, &Operator)) -> bool {
+pub(crate) fn open_hidden(s: &mut Session, f: &QueryPlan, operator: &Operator) -> bool {
     s.branches.release_idle();
     s.branches.begin_cross_shard_read(&s.client);
     // A read view would not show the uncommitted rows that the session has asked for.
     let is_needed = is_autocommit_read(s, f) && isolation_level(s) != Isolation::ReadUncommitted;
     if is_needed {
-        Unbegun::hidden(s, (f, operator)).install(&mut s.branches);
+        Unbegun::hidden(s, f, operator).install(&mut s.branches);
     }
     is_needed
 }
@@ -184,7 +185,7 @@ fn is_first_read(s: &Session) -> bool {
 }
 
 /// Returns true for an aggregate query that reads committed rows on primaries, and neither locks nor writes.
-fn is_plain_aggregate(s: &Session, (f, operator): (&QueryPlan, &Operator), run: Run<'_>) -> bool {
+fn is_plain_aggregate(s: &Session, f: &QueryPlan, operator: &Operator, run: Run<'_>) -> bool {
     let flags = run.plan.flags;
     flags.aggregates
         && f.access == Access::Read
@@ -287,7 +288,9 @@ async fn attempt(
 
 async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     // A snapshot locks nothing, even if the statement that needs it will.
-    let locks_reads = std::mem::take(&mut s.client.statement.write_set.get_mut().locks_reads);
+    let mut write_set = s.client.statement.write_set.get_mut().clone();
+    write_set.locks_reads = false;
+    let s = &mut **s.with_write_set(write_set);
     let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
     let acquiring = async {
         branches.warm_pools(worker, client, shards).await;
@@ -298,9 +301,7 @@ async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
         }
         Ok(())
     };
-    let acquired = cancellable(worker, &s.io, &client.info, acquiring).await;
-    s.client.statement.write_set.get_mut().locks_reads = locks_reads;
-    acquired?
+    cancellable(worker, &s.io, &client.info, acquiring).await?
 }
 
 /// Sends the planned start of every branch, in parallel.

@@ -35,7 +35,7 @@ pub(super) async fn in_transaction(
         locks_reads: true,
         ..WriteSet::default()
     };
-    let outer = s.client.statement.write_set.replace(changes);
+    let s = &mut **s.with_write_set(changes);
     let steps = &s.client.statement.steps;
     let mut sources = Sources::new(&s.worker, &s.client, &mut s.branches);
     // Keeping the session's settings saves two SET statements.
@@ -54,7 +54,6 @@ pub(super) async fn in_transaction(
     };
     let session = (&*s.worker, &s.io, &*s.client.info);
     let done = steps.wait(session, None, work).await;
-    s.client.statement.write_set.replace(outer);
     if lock_waits::was_victim(s.branches.watch.take()).await && done.is_err() {
         s.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
