@@ -23,6 +23,7 @@ pub mod read;
 pub mod reference_locks;
 pub mod routine_call;
 pub mod row_key;
+pub mod row_node;
 pub mod scatter;
 pub mod schema_tables;
 mod shard_pruning;

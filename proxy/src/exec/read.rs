@@ -1,5 +1,6 @@
 //! Cross-shard read operators. Each writes its rows to the statement's row sink.
 
+mod abort;
 mod aggregate;
 pub(crate) mod broadcast;
 pub(crate) mod gather;
@@ -11,9 +12,8 @@ pub(crate) mod merge;
 mod output;
 pub(crate) mod partial_aggregate;
 mod row_layout;
-mod row_operator;
 pub(crate) mod scatter;
 mod sort;
 pub(crate) mod subquery;
 pub(crate) mod validate;
-mod value;
+pub(crate) mod value;

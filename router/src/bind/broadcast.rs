@@ -3,7 +3,6 @@
 use crate::bind::context::RouteContext;
 use crate::bind::explain::Explanation;
 use crate::bind::gather::GatherRoute;
-use crate::bind::gather::node::fetches;
 use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::bind::operator::Operator;
 use crate::bind::scatter::ScatterEffect;
@@ -20,7 +19,7 @@ pub struct BroadcastRoute {
     /// Collects the tables on one of these shards, from where they are copied to all of them.
     pub gather: GatherRoute,
     /// The operators that may run the statement then, in order of preference; never empty.
-    pub then: Vec<Operator>,
+    pub children: Vec<Operator>,
 }
 
 impl Broadcast {
@@ -34,7 +33,7 @@ impl Broadcast {
         let shards = KeyedTable::shards_of_all(&self.local, &cx.args);
         let mut gather = self.gather.route(cx).ok()?;
         gather.gather_shard = *shards.first()?;
-        let then = match shards[..] {
+        let children = match shards[..] {
             [one] => vec![Operator::One(one)],
             _ if self.is_scatter && cx.session.select_limit.is_none() => {
                 vec![Operator::scatter(shards.clone(), ScatterEffect::Read)]
@@ -49,10 +48,10 @@ impl Broadcast {
                     .collect()
             }
         };
-        (!then.is_empty()).then_some(BroadcastRoute {
+        (!children.is_empty()).then_some(BroadcastRoute {
             shards,
             gather,
-            then,
+            children,
         })
     }
 }
@@ -70,12 +69,13 @@ impl Node for BroadcastRoute {
     }
 
     fn describe(&self, out: &mut Explanation<'_>) {
-        fetches(&self.gather, out);
-        let then = "copy the fetched tables to the shards, and run the statement there";
-        out.put("then", then);
+        let effect = "the fetched tables are copied to the shards for the first child that applies";
+        out.put("effect", effect);
     }
 
     fn children(&self) -> Vec<Child<'_>> {
-        Vec::from_iter(self.then.first().map(|first| Child::Operator(first.node())))
+        let mut all = self.gather.fetch_nodes();
+        all.extend(self.children.iter().map(|c| Child::Operator(c.node())));
+        all
     }
 }

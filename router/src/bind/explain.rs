@@ -9,7 +9,6 @@ use crate::bind::context::RouteContext;
 use crate::bind::filter::FilterText;
 use crate::bind::insert::global_keys::InsertKeys;
 use crate::bind::insert::split::PartSql;
-use crate::bind::limit::RowLimit;
 use crate::bind::node::{Child, Node};
 use crate::plan::global_keys::{GlobalKeys, KeyEnforcement};
 use crate::plan::select::strategy::PlanChoice;
@@ -37,24 +36,6 @@ impl<'a> Explanation<'a> {
     pub(super) fn put(&mut self, item: &str, value: impl Into<String>) {
         self.lines
             .push(("  ".repeat(self.depth) + item, value.into()));
-    }
-
-    /// Adds the operators that process rows in the proxy, each indented below its parent: a limit, a sort by
-    /// `sort_keys` columns, and the named `sources`.
-    pub(super) fn row_operators(
-        &mut self,
-        limit: RowLimit,
-        sort_keys: usize,
-        sources: Vec<(&str, String)>,
-    ) {
-        let limit = limit.rows.map(|rows| match limit.offset {
-            0 => ("limit", rows.to_string()),
-            offset => ("limit", format!("{rows} offset {offset}")),
-        });
-        let sort = (sort_keys > 0).then(|| ("sort", format!("by {}", columns(sort_keys))));
-        for (depth, (name, detail)) in limit.into_iter().chain(sort).chain(sources).enumerate() {
-            self.put(&("  ".repeat(depth) + name), detail);
-        }
     }
 
     pub(super) fn names(&self, shards: &[ShardId]) -> String {
@@ -121,9 +102,19 @@ impl<'a> Explanation<'a> {
             self.put("shards", self.names(shards));
         }
         node.describe(self);
+        self.children(children, shards);
+    }
+
+    fn children(&mut self, children: Vec<Child<'_>>, shards: &[ShardId]) {
         for child in children {
             match child {
                 Child::Input(role, sql) => self.input(role, &sql),
+                Child::Part(part) => {
+                    part.describe(self);
+                    self.depth += 1;
+                    self.children(part.children(), shards);
+                    self.depth -= 1;
+                }
                 Child::Operator(child) => {
                     self.depth += 1;
                     self.put("kind", child.properties().name);
@@ -295,10 +286,6 @@ fn remarks(f: &QueryPlan, cx: &RouteContext<'_>, runs: bool, out: &mut Explanati
     {
         out.put("single shard only", why.to_string());
     }
-}
-
-pub(super) fn columns(count: usize) -> String {
-    format!("{count} column{}", if count == 1 { "" } else { "s" })
 }
 
 fn access(access: Access) -> &'static str {

@@ -1,11 +1,12 @@
 //! Binds a lookup join: the query of each input, and the number of rows wanted.
 
 use crate::bind::context::RouteContext;
-use crate::bind::explain::{Explanation, SHOWN_LIMIT};
+use crate::bind::explain::SHOWN_LIMIT;
 use crate::bind::filter::FilterText;
 use crate::bind::key_set::KeySet;
 use crate::bind::limit::RowLimit;
 use crate::bind::node::{Child, Node, Properties};
+use crate::bind::row_node::RowNode;
 use crate::plan::Shards;
 use crate::plan::select::lookup_join::{
     InputColumn, InputRole, JoinInput, JoinSortKey, LookupJoin,
@@ -155,11 +156,6 @@ impl Node for LookupJoinRoute {
         }
     }
 
-    fn describe(&self, out: &mut Explanation<'_>) {
-        let join = format!("{} inputs by key", self.inputs.len());
-        out.row_operators(self.limit, self.sort.len(), vec![("join", join)]);
-    }
-
     fn children(&self) -> Vec<Child<'_>> {
         let all = self.inputs.iter().map(|input| {
             let limit = match input.role {
@@ -169,6 +165,10 @@ impl Node for LookupJoinRoute {
             let any_keys = vec![Some("?".to_string()); input.keys.len()];
             Child::Input(input.role.name(), input.query_with(&any_keys, limit))
         });
-        all.collect()
+        let inputs = self.inputs.len();
+        let tree = RowNode::Join { inputs }.sorted_and_limited(self.sort.len(), self.limit);
+        std::iter::once(Child::Part(Box::new(tree)))
+            .chain(all)
+            .collect()
     }
 }

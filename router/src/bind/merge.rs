@@ -6,10 +6,11 @@ use self::locking_read::LockProbe;
 use crate::analyze::comparison::Comparison;
 use crate::bind::args::{Args, ParamRef};
 use crate::bind::context::RouteContext;
-use crate::bind::explain::{Explanation, columns};
+use crate::bind::explain::Explanation;
 use crate::bind::filter::FilterText;
 use crate::bind::limit::RowLimit;
-use crate::bind::node::{Node, Properties, ShardSql};
+use crate::bind::node::{Child, Node, Properties, ShardSql};
+use crate::bind::row_node::RowNode;
 use crate::parse::value_source::ValueSource;
 use crate::plan::Shards;
 use crate::plan::select::merge::fold::Fold;
@@ -64,6 +65,20 @@ pub struct MergeRoute {
 }
 
 impl MergeRoute {
+    /// The operators that turn the shards' rows into the result.
+    pub fn tree(&self) -> RowNode {
+        let keys = self.keys.len();
+        let mut node = RowNode::Merge { keys };
+        if let Some(GroupMerge { keys, .. }) = self.groups {
+            let child = Box::new(node);
+            node = match self.fold {
+                Some(_) => RowNode::Fold { keys, child },
+                None => RowNode::Aggregate { keys, child },
+            };
+        }
+        node.sorted_and_limited(self.output_order.len(), self.limit)
+    }
+
     /// True if the proxy concatenates the strings of a GROUP_CONCAT.
     pub fn has_concat(&self) -> bool {
         let mut columns = self.groups.iter().flat_map(|g| &g.columns);
@@ -369,22 +384,16 @@ impl Node for MergeRoute {
         if let Some(text) = self.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) {
             out.put("metadata sql", String::from_utf8_lossy(text));
         }
-        let name = self.fold.as_ref().map_or("aggregate", |_| "fold");
-        let mut sources = Vec::from_iter(self.groups.as_ref().map(|groups| match groups.keys {
-            0 => (name, "into one row".to_string()),
-            keys => (name, format!("group by {}", columns(keys))),
-        }));
-        sources.push(match self.keys.len() {
-            0 => ("merge", "concatenate the shards' rows".to_string()),
-            keys => ("merge", format!("merge sort on {}", columns(keys))),
-        });
-        out.row_operators(self.limit, self.output_order.len(), sources);
         if self.first_locked.is_some() {
             out.put(
                 "locks",
                 "a non-locking read determines how many rows each shard locks",
             );
         }
+    }
+
+    fn children(&self) -> Vec<Child<'_>> {
+        vec![Child::Part(Box::new(self.tree()))]
     }
 
     fn shard_sql(&self, _statement: FilterText) -> Vec<ShardSql> {

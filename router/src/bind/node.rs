@@ -9,12 +9,16 @@ use catalog::ShardId;
 
 /// An operator with the values of one execution.
 pub trait Node {
-    /// The facts that dispatch needs.
-    fn properties(&self) -> Properties<'_>;
+    /// The facts that dispatch needs. A [`Child::Part`] has none.
+    fn properties(&self) -> Properties<'_> {
+        Properties::default()
+    }
 
-    /// The sources of the operator's rows, other than shards.
+    /// The sources of the operator's rows, by default the fetches of its gather.
     fn children(&self) -> Vec<Child<'_>> {
-        Vec::new()
+        self.properties()
+            .gather
+            .map_or(Vec::new(), GatherRoute::fetch_nodes)
     }
 
     /// Adds the operator's own lines to EXPLAIN SHARD.
@@ -85,6 +89,8 @@ pub enum Steps {
 pub enum Child<'a> {
     /// An operator that was bound with its parent.
     Operator(&'a dyn Node),
+    /// An operator that runs within its parent's attempt, on the same connections, and declines with it.
+    Part(Box<dyn Node + 'a>),
     /// The role and SQL of a statement that is bound when it runs. A `?` stands for keys from earlier inputs.
     Input(&'static str, FilterText),
 }

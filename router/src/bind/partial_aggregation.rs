@@ -5,7 +5,6 @@ use crate::bind::context::RouteContext;
 use crate::bind::explain::Explanation;
 use crate::bind::filter::{FilterText, params_where};
 use crate::bind::gather::GatherRoute;
-use crate::bind::gather::node::fetches;
 use crate::bind::node::{Node, Properties, ShardSql};
 use crate::bind::operator::Operator;
 use crate::plan::select::gather::NO_LIMIT;
@@ -314,9 +313,6 @@ impl Node for PartialRoute {
     fn describe(&self, out: &mut Explanation<'_>) {
         for part in &self.parts {
             out.put("sql", String::from_utf8_lossy(&part.select));
-        }
-        if let Some(rest) = &self.gather {
-            fetches(rest, out);
         }
         out.put("final sql", String::from_utf8_lossy(&self.finish));
     }

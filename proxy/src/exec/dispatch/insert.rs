@@ -70,7 +70,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
                 generated: &generated,
                 ids: &ids.rows,
             };
-            return insert_returning::respond(s, (&write, done), returning, run);
+            return insert_returning::respond(s, &write, done, returning, run);
         }
         if route.may_skip_ids {
             return Ok(

@@ -1,6 +1,7 @@
 //! Cross-shard INSERT ... RETURNING: returns the rows in statement order.
 
 use crate::exec::Run;
+use crate::exec::sink::Row;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write::{Write, WriteResult};
 use crate::session::outcome::Path;
@@ -37,12 +38,14 @@ struct ReturnedRows {
 /// Sends the rows that the parts of `write` returned to the client.
 pub(crate) fn respond(
     s: &mut Session,
-    (write, result): (&Write, WriteResult),
+    write: &Write,
+    result: WriteResult,
     returning: Returning<'_>,
     run: Run<'_>,
 ) -> ExecResult {
-    let (shards, responses, warnings) =
-        (write.distinct_shards(), result.responses, result.warnings);
+    let shards = write.distinct_shards();
+    let responses = result.responses;
+    let warnings = result.warnings;
     let counted = if write.replicated { 1 } else { responses.len() };
     let counted = responses.get(..counted).unwrap_or(&responses);
     let returned = returning.rows(counted, run.format()).map_err(|e| {
@@ -51,10 +54,10 @@ pub(crate) fn respond(
         let what = e.to_string();
         AvailabilityError::ProtocolViolation { shard, what }
     })?;
-    let mut writer = SinkWriter::new(s, run);
+    let writer = SinkWriter::new(s, run);
     writer.begin(&mut s.io, &returned.columns);
     for row in &returned.rows {
-        writer.push(&mut s.io, row);
+        writer.push(&mut s.io, Row::new(&returned.columns, row));
     }
     let warning_count = counted
         .iter()
@@ -87,7 +90,9 @@ impl Returning<'_> {
         responses: &[ServerResponse],
         format: RowFormat,
     ) -> Result<ReturnedRows, Malformed> {
-        let (mut columns, mut rows, mut ids) = (Vec::new(), Vec::new(), HashSet::new());
+        let mut columns = Vec::new();
+        let mut rows = Vec::new();
+        let mut ids = HashSet::new();
         let id_at = self.ids_by_position();
         for (result, positions) in responses.iter().zip(&self.positions) {
             let (part_columns, raw) = result.raw_rows()?;
@@ -98,8 +103,8 @@ impl Returning<'_> {
             let visible = part_columns.len().checked_sub(usize::from(self.with_ids));
             let visible = visible.ok_or(Malformed("RETURNING result has no columns"))?;
             // With IGNORE there may be fewer rows than positions; only the ids tell which were skipped.
-            let (mut positions, mut skipped) =
-                (positions.iter(), positions.len().saturating_sub(raw.len()));
+            let mut positions = positions.iter();
+            let mut skipped = positions.len().saturating_sub(raw.len());
             for row in raw {
                 let mut cut = Vec::with_capacity(row.len());
                 shape.put_first(row, visible, &mut cut)?;

@@ -111,8 +111,7 @@ async fn run_once(
 ) -> Result<WriteResponse, ExecError> {
     check_read_only(s, route).await?;
     let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
-    let gathered =
-        row_copy::copy(s, &mut gather, (&route.gather, Some(&route.staged)), run).await?;
+    let gathered = row_copy::copy(s, &mut gather, &route.gather, Some(&route.staged), run).await?;
     let changing = prepare_targets(s, &mut gather, route, gathered.targets).await?;
     let result = if run.plan.flags.loads {
         load_data(s, &mut gather, run).await

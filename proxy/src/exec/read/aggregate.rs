@@ -14,17 +14,19 @@ use self::accumulator::{Accumulator, Computed, GroupRow, INEXACT};
 use self::floating_point::DoubleAggregate;
 use self::group_concat::GroupConcat;
 use self::having::Condition;
+use super::abort::Abort;
 use super::output::Output;
 use super::row_layout::RowLayout;
-use super::row_operator::{Abort, RowOperator};
 use super::value::{ColumnReader, Value, compare};
+use crate::exec::sink::{Row, RowSink};
+use crate::session::client_io::ClientIo;
 use crate::session::diagnostics::Diagnostics;
 use errors::ReadError;
 use router::bind::merge::MergeRoute;
 use router::plan::select::merge::{ColumnAt, Combine};
 use std::borrow::Cow;
+use std::cell::RefCell;
 use wire::Malformed;
-use wire::column::ResultColumn;
 use wire::double_text::DECIMALS_FLOATING;
 use wire::resultset::RowFormat;
 
@@ -87,7 +89,8 @@ impl<'a> Function<'a> {
 pub(super) struct Aggregate<'a> {
     route: &'a MergeRoute,
     layout: &'a RowLayout<'a>,
-    parent: &'a mut dyn RowOperator,
+    sink: &'a dyn RowSink,
+    out: &'a Output<'a>,
     /// The order of the input. Its first `width` keys identify a group.
     order: Vec<ColumnReader>,
     width: usize,
@@ -105,17 +108,17 @@ pub(super) struct Aggregate<'a> {
 }
 
 impl<'a> Aggregate<'a> {
-    /// Returns `None` if the values of the client's columns, `shown`, cannot be computed exactly.
+    /// Returns `None` if the values of the client's columns cannot be computed exactly.
     pub(super) fn new(
         route: &'a MergeRoute,
         layout: &'a RowLayout<'a>,
-        shown: &[ResultColumn],
-        parent: &'a mut dyn RowOperator,
+        sink: &'a dyn RowSink,
+        out: &'a Output<'a>,
     ) -> Option<Self> {
         let groups = route.groups.as_ref()?;
         let sent = &layout.shape.columns[..layout.visible];
         if groups.columns.len() != sent.len()
-            || !conversion::is_compatible(shown, sent, layout.shape.format)
+            || !conversion::is_compatible(out.shape.columns, sent, layout.shape.format)
         {
             return None;
         }
@@ -132,7 +135,8 @@ impl<'a> Aggregate<'a> {
         Some(Self {
             route,
             layout,
-            parent,
+            sink,
+            out,
             order: layout.order(&route.keys).ok()?,
             width: groups.keys,
             parent_keys: layout.order(&route.output_order).ok()?,
@@ -148,12 +152,12 @@ impl<'a> Aggregate<'a> {
     }
 
     /// Ends the input. The summary counts the groups that satisfied HAVING.
-    pub(super) fn finish(mut self, out: &mut Output<'_, '_>) -> Result<Summary, Abort> {
-        if self.rows == 0 && self.width == 0 && !self.order.is_empty() && !self.has_enough(out) {
+    pub(super) fn finish(mut self, io: &mut ClientIo) -> Result<Summary, Abort> {
+        if self.rows == 0 && self.width == 0 && !self.order.is_empty() && !self.has_enough() {
             // Without GROUP BY all rows form one group, but shards that group by extra keys return no row.
             return Err(Abort::NoRows);
         }
-        self.end_group(out)?;
+        self.end_group(io)?;
         Ok(self.summary)
     }
 
@@ -163,7 +167,7 @@ impl<'a> Aggregate<'a> {
     }
 
     /// Adds a further row to the current group.
-    fn add(&mut self, out: &Output<'_, '_>, bytes: &[u8], keys: &[Value]) -> Result<(), Abort> {
+    fn add(&mut self, bytes: &[u8], keys: &[Value]) -> Result<(), Abort> {
         let last_keys = &self.last_keys[self.width..];
         let first = GroupRow::first(self.layout.shape, &self.first_row, last_keys);
         let row = GroupRow {
@@ -185,15 +189,15 @@ impl<'a> Aggregate<'a> {
             return Err(INEXACT);
         }
         for &at in self.plain.iter().filter(|_| !self.is_in_key_order()) {
-            fall_back_if(first.cell(at)? != row.cell(at)?, out)?;
+            fall_back_if(first.cell(at)? != row.cell(at)?, self.out)?;
         }
         Ok(())
     }
 
     /// Completes the current group, and passes it to the parent if it satisfies HAVING.
-    fn end_group(&mut self, out: &mut Output<'_, '_>) -> Result<(), Abort> {
+    fn end_group(&mut self, io: &mut ClientIo) -> Result<(), Abort> {
         let rows = std::mem::take(&mut self.rows);
-        if rows == 0 || self.has_enough(out) {
+        if rows == 0 || self.has_enough() {
             return Ok(());
         }
         let last_keys = &self.last_keys[self.width..];
@@ -205,7 +209,7 @@ impl<'a> Aggregate<'a> {
                 function.accumulator.add(&first)?;
             }
             let may_differ = function.is_folded || !is_in_key_order;
-            fall_back_if(may_differ && function.accumulator.is_ambiguous(), out)?;
+            fall_back_if(may_differ && function.accumulator.is_ambiguous(), self.out)?;
             function.result = function.accumulator.finish(&first)?;
         }
         let mut is_match = true;
@@ -213,15 +217,17 @@ impl<'a> Aggregate<'a> {
             let value = self.value(&condition.reader)?;
             is_match &= condition.holds(&value).ok_or(INEXACT)?;
         }
-        self.warn(out, is_match)?;
+        self.warn(is_match)?;
         if !is_match {
             return Ok(());
         }
         self.summary.found_rows += 1;
         let keys = self.parent_keys.iter().map(|key| self.value(key));
         let keys = keys.collect::<Result<_, _>>()?;
-        self.encode(out)?;
-        self.parent.push(out, &self.encoded, keys)
+        self.encode()?;
+        let row = Row::new(self.out.shape.columns, &self.encoded);
+        self.sink.push(io, row.with_keys(keys));
+        Ok(())
     }
 
     /// Returns a value of the completed group.
@@ -233,14 +239,14 @@ impl<'a> Aggregate<'a> {
     }
 
     /// Encodes the completed group as a row of the client's columns.
-    fn encode(&mut self, out: &Output<'_, '_>) -> Result<(), Malformed> {
+    fn encode(&mut self) -> Result<(), Malformed> {
         let shape = self.layout.shape;
         self.encoded.clear();
         if self.route.fold.is_none() && self.functions.iter().all(|f| f.result.is_none()) {
             return shape.put_first(&self.first_row, self.layout.visible, &mut self.encoded);
         }
-        let mut cells = Vec::with_capacity(out.columns.len());
-        for (at, (from, to)) in shape.columns.iter().zip(out.columns).enumerate() {
+        let mut cells = Vec::with_capacity(self.out.shape.columns.len());
+        for (at, (from, to)) in shape.columns.iter().zip(self.out.shape.columns).enumerate() {
             let cell = match result_at(&self.functions, at) {
                 Some(result) => Some(&result.cell[..]),
                 None => shape.cell(&self.first_row, at)?,
@@ -250,12 +256,12 @@ impl<'a> Aggregate<'a> {
             cells.push(resized.map(Cow::Owned).or(cell.map(Cow::Borrowed)));
         }
         let cells = cells.iter().map(Option::as_deref);
-        out.shape.put_row(cells, &mut self.encoded);
+        self.out.shape.put_row(cells, &mut self.encoded);
         Ok(())
     }
 
     /// Records the truncation warnings of the completed group.
-    fn warn(&mut self, out: &Output<'_, '_>, is_match: bool) -> Result<(), Abort> {
+    fn warn(&mut self, is_match: bool) -> Result<(), Abort> {
         let route = self.route;
         let is_evaluated = route.limit.rows != Some(0) || route.counts_all;
         let Some(fold) = route.fold.as_ref().filter(|_| is_evaluated) else {
@@ -275,25 +281,19 @@ impl<'a> Aggregate<'a> {
             }
             self.summary.truncations = self.summary.truncations.saturating_add(1);
         }
-        fall_back_if(is_odd && !truncations.is_empty(), out)
+        fall_back_if(is_odd && !truncations.is_empty(), self.out)
     }
-}
 
-impl RowOperator for Aggregate<'_> {
-    fn push(
-        &mut self,
-        out: &mut Output<'_, '_>,
-        row: &[u8],
-        keys: Vec<Value>,
-    ) -> Result<(), Abort> {
+    /// Adds a row to the current group, or starts the next group with it.
+    fn accept(&mut self, io: &mut ClientIo, row: &[u8], keys: Vec<Value>) -> Result<(), Abort> {
         let mut pairs = self.order.iter().zip(&keys);
         if pairs.any(|(by, key)| by.is_truncated(key)) {
             return Err(Abort::Inexact(ReadError::GroupKeyTooLong));
         }
         if self.rows > 0 && compare(&self.order[..self.width], &self.last_keys, &keys).is_eq() {
-            self.add(out, row, &keys[self.width..])?;
+            self.add(row, &keys[self.width..])?;
         } else {
-            self.end_group(out)?;
+            self.end_group(io)?;
             row.clone_into(&mut self.first_row);
         }
         self.rows += 1;
@@ -301,8 +301,21 @@ impl RowOperator for Aggregate<'_> {
         Ok(())
     }
 
-    fn has_enough(&self, out: &Output<'_, '_>) -> bool {
-        !self.route.counts_all && self.parent.has_enough(out)
+    fn has_enough(&self) -> bool {
+        !self.route.counts_all && self.sink.has_enough()
+    }
+}
+
+impl RowSink for RefCell<Aggregate<'_>> {
+    fn push(&self, io: &mut ClientIo, row: Row<'_>) {
+        let aggregate = &mut *self.borrow_mut();
+        if let Err(abort) = aggregate.accept(io, row.bytes, row.keys) {
+            aggregate.out.abort.set(Some(abort));
+        }
+    }
+
+    fn has_enough(&self) -> bool {
+        self.borrow().has_enough()
     }
 }
 
@@ -311,7 +324,7 @@ fn result_at<'f>(functions: &'f [Function<'_>], at: usize) -> Option<&'f Compute
 }
 
 /// Leaves the choice among valid results to a server, unless the client has received rows.
-fn fall_back_if(is_ambiguous: bool, out: &Output<'_, '_>) -> Result<(), Abort> {
+fn fall_back_if(is_ambiguous: bool, out: &Output<'_>) -> Result<(), Abort> {
     if is_ambiguous && !out.writer.is_flushed() {
         return Err(Abort::Ambiguous);
     }

@@ -15,7 +15,7 @@ use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
 use router::bind::broadcast::BroadcastRoute;
-use shard::{RowStream, ServerConn, ShardError};
+use shard::ShardError;
 use std::cell::RefCell;
 
 impl Execute for BroadcastRoute {
@@ -30,7 +30,7 @@ impl Execute for BroadcastRoute {
             copy_tables(s, &mut source, self).await?;
             // The alternatives share the copied tables, which another round of routing would copy again.
             let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
-            for child in &self.then {
+            for child in &self.children {
                 let gathered = Some(&mut source);
                 attempt = (tree.run_operator)(s, child, run, Tree { gathered, ..tree }).await;
                 if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
@@ -111,33 +111,18 @@ async fn copy_tables(
             let name = &table.name;
             let columns = source.shadow_of(name).unwrap_or_default().1;
             let conns = targets.conns(&route.shards).await?;
-            let mut sink = TableSink::new(conns, name, &columns, &statement.steps);
+            let sink = TableSink::new(conns, name, &columns, &statement.steps);
             let profiled = statement
                 .profile
                 .enter("broadcast", name.to_string().as_bytes());
-            let copied =
-                copy_rows(source.conn()?, &table.select_gathered(&columns), &mut sink).await;
+            let select = table.select_gathered(&columns);
+            let copied = gather::fetch::from_gathered(source.conn()?, &select, &sink).await;
             let size = sink.finish(copied).await?;
             statement.profile.leave(profiled, &route.shards, size);
         }
         Ok(())
     })
     .await
-}
-
-/// Streams a gathered table to all shards in parallel. Returns its rows and bytes.
-async fn copy_rows(
-    conn: &mut ServerConn,
-    select: &str,
-    sink: &mut TableSink<'_>,
-) -> Result<(u64, usize), ExecError> {
-    let mut rows = RowStream::select(conn, select).await?;
-    let mut count = 0;
-    while rows.next_row(conn).await? {
-        count += 1;
-        sink.copy_row(&rows).await?;
-    }
-    Ok((count, rows.bytes()))
 }
 
 /// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.

@@ -8,6 +8,7 @@
 pub(crate) mod aggregates;
 pub(crate) mod connection;
 mod exact_definition;
+pub(super) mod fetch;
 mod fetcher;
 pub(crate) mod final_query;
 mod key_order;
@@ -78,14 +79,15 @@ pub(super) async fn copy_rows(
 ) -> Result<usize, ExecError> {
     let limit = s.client.settings.time_limit();
     let steps = s.client.statement.steps.clone();
-    let copying = row_copy::copy(s, gather, (route, None), run);
-    Ok(with_time_limit((limit, &steps), copying).await?.bytes)
+    let copying = row_copy::copy(s, gather, route, None, run);
+    Ok(with_time_limit(limit, &steps, copying).await?.bytes)
 }
 
 /// Runs `work` under the session's statement time limit. The server counts only its own execution time, not
 /// the time spent copying.
 pub(crate) async fn with_time_limit<T>(
-    (limit, steps): (Option<Duration>, &Steps),
+    limit: Option<Duration>,
+    steps: &Steps,
     work: impl Future<Output = Result<T, ExecError>>,
 ) -> Result<T, ExecError> {
     match limit {

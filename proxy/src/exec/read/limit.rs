@@ -1,35 +1,36 @@
-//! Limit: applies OFFSET and LIMIT, and writes the remaining rows to the output.
+//! Limit: applies OFFSET and LIMIT, and writes the remaining rows to its sink.
 
-use super::output::Output;
-use super::row_operator::{Abort, RowOperator};
-use super::value::Value;
+use crate::exec::sink::{Row, RowSink};
+use crate::session::client_io::ClientIo;
 use router::bind::limit::RowLimit;
+use std::cell::Cell;
 
-pub(super) struct Limit {
+pub(super) struct Limit<'a> {
     bounds: RowLimit,
+    sink: &'a dyn RowSink,
     /// The number of rows so far, including those that OFFSET skips.
-    pub seen: u64,
+    pub seen: Cell<u64>,
 }
 
-impl Limit {
-    pub(super) fn new(bounds: RowLimit) -> Self {
-        Self { bounds, seen: 0 }
+impl<'a> Limit<'a> {
+    pub(super) fn new(bounds: RowLimit, sink: &'a dyn RowSink) -> Self {
+        let seen = Cell::new(0);
+        Self { bounds, sink, seen }
     }
 }
 
-impl RowOperator for Limit {
-    fn push(&mut self, out: &mut Output<'_, '_>, row: &[u8], _: Vec<Value>) -> Result<(), Abort> {
-        if self.has_enough(out) {
-            return Ok(());
+impl RowSink for Limit<'_> {
+    fn push(&self, io: &mut ClientIo, row: Row<'_>) {
+        if self.has_enough() {
+            return;
         }
-        self.seen += 1;
-        if self.seen > self.bounds.offset {
-            out.push(row)?;
+        self.seen.update(|n| n + 1);
+        if self.seen.get() > self.bounds.offset {
+            self.sink.push(io, row);
         }
-        Ok(())
     }
 
-    fn has_enough(&self, out: &Output<'_, '_>) -> bool {
-        self.bounds.end().is_some_and(|end| self.seen >= end) || out.has_enough()
+    fn has_enough(&self) -> bool {
+        self.bounds.end().is_some_and(|end| self.seen.get() >= end) || self.sink.has_enough()
     }
 }

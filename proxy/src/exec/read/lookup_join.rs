@@ -7,10 +7,10 @@ mod lookup;
 use super::input::{InputRows, Inputs, OTHER_COLUMNS, TOO_MANY_ROWS};
 use super::limit::Limit;
 use super::output::{Flushing, Output};
-use super::row_operator::RowOperator;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::writer::SinkWriter;
+use crate::exec::sink::{Row, RowSink};
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, Outcome, Session};
 use joined_rows::JoinedRows;
@@ -29,10 +29,8 @@ impl Execute for LookupJoinRoute {
     /// Joins the inputs and sends the result.
     async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
         let pool = &s.worker.shared.pool;
-        let (driver_max, rows_max) = (
-            pool.gather_keys_max as u64,
-            ROWS_MAX.min(pool.gather_rows_max.get()),
-        );
+        let driver_max = pool.gather_keys_max as u64;
+        let rows_max = ROWS_MAX.min(pool.gather_rows_max.get());
         let mut driver_rows = self.first_driver_rows(driver_max);
         let mut inputs = Inputs::new(run, tree.run_query);
         let mut joined = loop {
@@ -44,7 +42,7 @@ impl Execute for LookupJoinRoute {
             if !has_all && self.wanted().is_none_or(|wanted| wanted > driver_max) {
                 return Err(TOO_MANY_ROWS);
             }
-            let joined = join(s, &mut inputs, self, (driver, rows_max)).await?;
+            let joined = join(s, &mut inputs, self, driver, rows_max).await?;
             if has_all
                 || self
                     .wanted()
@@ -67,7 +65,8 @@ async fn join(
     s: &mut Session,
     inputs: &mut Inputs<'_>,
     route: &LookupJoinRoute,
-    (driver, rows_max): (InputRows, u64),
+    driver: InputRows,
+    rows_max: u64,
 ) -> Result<JoinedRows, NoResult> {
     if driver.columns.len() != route.inputs[0].width {
         return Err(OTHER_COLUMNS);
@@ -75,7 +74,7 @@ async fn join(
     let mut joined = JoinedRows::new(driver);
     for (n, input) in route.inputs.iter().enumerate().skip(1) {
         let keys = joined.keys(&input.keys)?;
-        let (rows, matches) = lookup::run(s, inputs, input, (&keys, rows_max)).await?;
+        let (rows, matches) = lookup::run(s, inputs, input, &keys, rows_max).await?;
         // Rows beyond the page need no further lookups.
         let wanted = route
             .wanted()
@@ -115,21 +114,14 @@ async fn send(
         columns: &columns,
         format: run.format(),
     };
-    let mut writer = SinkWriter::new(s, run);
-    let mut out = Output {
-        io: &mut s.io,
-        writer: &mut writer,
-        flushing: Flushing::WhenFull,
-        shape,
-        columns: &columns,
-        buffer: Vec::new(),
-    };
-    out.begin();
-    let mut limit = Limit::new(route.limit);
+    let writer = SinkWriter::new(s, run);
+    writer.begin(&mut s.io, &columns);
+    let out = Output::new(&writer, shape, Flushing::WhenFull);
+    let limit = Limit::new(route.limit, &out);
     let mut cells = vec![Vec::new(); route.inputs.len()];
     let mut encoded = Vec::new();
     for row in 0..joined.len() {
-        if limit.has_enough(&out) {
+        if limit.has_enough() {
             break;
         }
         // The proxy itself has parsed or written these rows.
@@ -140,15 +132,15 @@ async fn send(
             .map(|at| cells[at.input].get(at.column).copied().flatten());
         encoded.clear();
         shape.put_row(output, &mut encoded);
-        let pushed = limit.push(&mut out, &encoded, Vec::new());
-        pushed.map_err(|_| ExecError::Gone)?;
-        out.flush_if_full().await?;
+        limit.push(&mut s.io, Row::new(&columns, &encoded));
+        writer.flush_if_full(&mut s.io).await?;
     }
-    let rows_sent = Some(writer.rows);
+    let rows_sent = Some(writer.rows.get());
+    let found_rows = Some(limit.seen.get());
     writer.end(s, 0);
     Ok(Outcome {
         row_count: Some(-1),
-        found_rows: Some(limit.seen),
+        found_rows,
         rows_sent,
         conditions: Conditions::Cleared,
         ..Outcome::default()

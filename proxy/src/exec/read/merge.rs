@@ -19,8 +19,8 @@ use self::limit_locking::LockPlan;
 use self::request::request;
 use self::shard_reads::{client_error, send};
 use self::stream_merge::{Merge, MergedRows};
+use super::abort::Abort;
 use super::aggregate::{Summary, TRUNCATION_CODE};
-use super::row_operator::Abort;
 use super::validate;
 use crate::exec::Run;
 use crate::exec::backend::leased;
@@ -124,7 +124,7 @@ pub(crate) async fn lock_first_rows(
     };
     // Only a server that has all tied rows can decide which of them come first.
     let is_cut = s.has_short_sort_length();
-    if is_cut || may_tie && limit_locking::ends_in_tie(s, (route, first), run).await? {
+    if is_cut || may_tie && limit_locking::ends_in_tie(s, route, first, run).await? {
         return Ok(None);
     }
     let route = MergeRoute {
@@ -155,10 +155,10 @@ async fn lock_plans(
     let has_tables = s.branches.locked().next().is_some();
     match route.first_locked.as_ref().filter(|_| !has_tables) {
         Some(first) if !run.plan.flags.skips_locked => {
-            limit_locking::lock_plans(s, (route, first), run).await
+            limit_locking::lock_plans(s, route, first, run).await
         }
         Some(first) if limit_locking::keeps_locks(s) => Ok(Vec::from_iter(
-            skip_locked_keys::lock_plan(s, (route, first), run).await?,
+            skip_locked_keys::lock_plan(s, route, first, run).await?,
         )),
         _ => Ok(Vec::new()),
     }
@@ -178,10 +178,11 @@ async fn attempt(
     let request_of = |n| (n, plan.map_or(&for_all, |p| &p.requests[n]));
     let mut streams = send(s, route, (0..route.shards.len()).map(request_of), run).await?;
     let watch = s.watch_lock_waits();
-    let mut writer = SinkWriter::new(s, run);
+    let writer = SinkWriter::new(s, run);
     let mut merge = Merge {
         worker: &s.worker,
         info: &s.client.info,
+        io: &mut s.io,
         route,
         conns: &mut s.branches,
         streams: &mut streams,
@@ -189,7 +190,7 @@ async fn attempt(
         taken: MergedRows::default(),
     };
     let described = described.as_deref();
-    let mut merged = tree::run(&mut merge, &mut s.io, &mut writer, run.format(), described).await;
+    let mut merged = tree::run(&mut merge, &writer, run.format(), described).await;
     let taken = merge.taken;
     if route.counts_all
         && route.groups.is_none()
@@ -211,7 +212,7 @@ async fn attempt(
             Err(Abort::Ambiguous)
         }
         (Ok(summary), Some(p)) if stopped.is_ok() => {
-            let is_proven = Box::pin(limit_locking::is_proven(s, (route, p), &taken, run)).await;
+            let is_proven = Box::pin(limit_locking::is_proven(s, route, p, &taken, run)).await;
             let is_proven = is_proven.inspect_err(|_| writer.take_back(&mut s.io))?;
             is_proven.then_some(summary).ok_or(Abort::Unproven)
         }
@@ -227,7 +228,7 @@ async fn attempt(
         Ok(summary) => {
             stopped?;
             let (warnings, mut outcome) = build_outcome(s, route, &streams, summary).await?;
-            outcome.rows_sent = Some(writer.rows);
+            outcome.rows_sent = Some(writer.rows.get());
             key_moves::check(s)?;
             if releases {
                 skip_locked::release(s, route, &taken.counts).await?;
@@ -236,7 +237,7 @@ async fn attempt(
             Ok((outcome, taken))
         }
         Err(Abort::Failed(error)) if !is_rewrite_error(&error, route) => {
-            let error = client_error(s, route, (error, stopped), is_victim).await;
+            let error = client_error(s, route, error, stopped, is_victim).await;
             Err(error.into())
         }
         Err(abort) => {

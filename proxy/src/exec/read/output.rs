@@ -1,11 +1,11 @@
-//! Passes the rows of a tree of row operators to the statement's sink, with the client's columns.
+//! The sink above limit, sort and aggregate. It begins and flushes their result, with the client's columns.
 
+use super::abort::Abort;
 use crate::exec::sink::writer::SinkWriter;
-use crate::session::ExecError;
+use crate::exec::sink::{Row, RowSink};
 use crate::session::client_io::ClientIo;
-use wire::Malformed;
+use std::cell::{Cell, RefCell};
 use wire::cells::RowShape;
-use wire::column::ResultColumn;
 
 /// Maximum bytes of rows that are held back from the client.
 pub(super) const BUFFERED_BYTES_MAX: usize = 4 << 20;
@@ -23,50 +23,59 @@ pub(super) enum Flushing {
 }
 
 /// The destination of a tree's rows.
-pub(super) struct Output<'a, 'w> {
-    pub io: &'a mut ClientIo,
-    pub writer: &'a mut SinkWriter<'w>,
+pub(super) struct Output<'a> {
+    pub writer: &'a SinkWriter<'a>,
     pub flushing: Flushing,
-    /// The shape of the incoming rows, which may end in hidden columns.
+    /// The client's columns. Incoming rows may have hidden columns after them.
     pub shape: RowShape<'a>,
-    /// The client's columns.
-    pub columns: &'a [ResultColumn],
-    pub buffer: Vec<u8>,
+    buffer: RefCell<Vec<u8>>,
+    /// Set by the sink in the tree that fails.
+    pub abort: Cell<Option<Abort>>,
 }
 
-impl Output<'_, '_> {
-    /// Starts the result, unless a row has done so.
-    pub(super) fn begin(&mut self) {
-        self.writer.begin(self.io, self.columns);
-    }
-
-    pub(super) fn push(&mut self, row: &[u8]) -> Result<(), Malformed> {
-        self.begin();
-        if self.shape.columns.len() > self.columns.len() {
-            self.buffer.clear();
-            self.shape
-                .put_first(row, self.columns.len(), &mut self.buffer)?;
-            self.writer.push(self.io, &self.buffer);
-        } else {
-            self.writer.push(self.io, row);
+impl<'a> Output<'a> {
+    pub(super) fn new(writer: &'a SinkWriter<'a>, shape: RowShape<'a>, flushing: Flushing) -> Self {
+        Self {
+            writer,
+            flushing,
+            shape,
+            buffer: RefCell::default(),
+            abort: Cell::new(None),
         }
-        Ok(())
     }
 
-    pub(super) fn has_enough(&self) -> bool {
-        self.flushing != Flushing::Never && self.writer.has_enough()
-    }
-
-    /// Keeps memory bounded. The source of the rows calls this after each.
-    pub(super) async fn flush_if_full(&mut self) -> Result<(), ExecError> {
+    /// Reports a failed sink, or else keeps memory bounded. The source of the rows calls this after each.
+    pub(super) async fn after_row(&self, io: &mut ClientIo) -> Result<(), Abort> {
+        self.abort.take().map_or(Ok(()), Err)?;
         let held_bytes = match self.flushing {
             Flushing::Early | Flushing::WhenFull => 0,
             Flushing::Late => BUFFERED_BYTES_MAX,
             Flushing::Never => usize::MAX,
         };
-        if self.writer.bytes > held_bytes {
-            self.writer.flush_if_full(self.io).await?;
+        if self.writer.bytes.get() > held_bytes {
+            self.writer.flush_if_full(io).await?;
         }
         Ok(())
+    }
+}
+
+impl RowSink for Output<'_> {
+    fn push(&self, io: &mut ClientIo, Row { columns, bytes, .. }: Row<'_>) {
+        let shown = self.shape.columns;
+        self.writer.begin(io, shown);
+        if columns.len() <= shown.len() {
+            return self.writer.push(io, Row::new(shown, bytes));
+        }
+        let buffer = &mut *self.buffer.borrow_mut();
+        buffer.clear();
+        let format = self.shape.format;
+        match (RowShape { columns, format }).put_first(bytes, shown.len(), buffer) {
+            Ok(()) => self.writer.push(io, Row::new(shown, buffer)),
+            Err(error) => self.abort.set(Some(error.into())),
+        }
+    }
+
+    fn has_enough(&self) -> bool {
+        self.flushing != Flushing::Never && self.writer.has_enough()
     }
 }

@@ -9,6 +9,7 @@ use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
 use crate::exec::Run;
 use crate::exec::backend::request::Request;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
+use crate::exec::sink::Row;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
 use crate::session::diagnostics::{self, Diagnostics};
@@ -70,7 +71,7 @@ async fn run_on(
     let work = create_tables(s, gather, route, run);
     let columns = s.cancellable(work).await??;
     let columns = columns.ok_or(NoResult::Unsupported(INEXACT))?;
-    let bytes = match load_tables(s, gather, route, (run, time.as_deref())).await {
+    let bytes = match load_tables(s, gather, route, run, time.as_deref()).await {
         Ok(bytes) => bytes.ok_or(NoResult::Declined("a shard raised a warning"))?,
         // The join matches may be fewer than all groups.
         Err(error) if route.is_linked => return Err(NoResult::from(error).unless_too_large()),
@@ -81,7 +82,7 @@ async fn run_on(
             "different strings are equal under their collation",
         ));
     }
-    match finish(s, gather, route, (run, &columns, time)).await? {
+    match finish(s, gather, route, run, &columns, time).await? {
         Some(outcome) => Ok(Outcome {
             bytes,
             shards: route.shards.iter().copied().collect(),
@@ -98,23 +99,29 @@ async fn load_tables(
     s: &mut Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
-    (run, time): (Run<'_>, Option<&str>),
+    run: Run<'_>,
+    time: Option<&str>,
 ) -> Result<Option<usize>, ExecError> {
     let limit = s
         .client
         .settings
         .time_limit()
         .filter(|_| route.gather.is_some());
-    let (steps, thread) = (s.client.statement.steps.clone(), gather.thread());
-    let session = (&*s.worker, &s.client, &mut s.branches);
+    let steps = s.client.statement.steps.clone();
+    let thread = gather.thread();
     // Gives up on warnings: every shard raises one that a single server would raise once.
-    let filling = load_aggregates(session, gather, (run.catalog, route, run.bound), time);
+    let filling = load_aggregates(
+        &s.worker,
+        &s.client,
+        &mut s.branches,
+        gather,
+        route,
+        run,
+        time,
+    );
     let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client.info), thread, filling));
-    let result = with_time_limit(
-        (limit, &steps),
-        with_gather_timeout((&s.worker, &steps), filling),
-    )
-    .await;
+    let filling = with_gather_timeout(&s.worker, &steps, filling);
+    let result = with_time_limit(limit, &steps, filling).await;
     let bytes = s.branches.after_steps(&s.client, result).await?;
     let Some(gather_route) = route.gather.as_ref().filter(|_| bytes.is_some()) else {
         return Ok(bytes);
@@ -232,7 +239,9 @@ async fn finish(
     s: &mut Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
-    (run, columns, time): (Run<'_>, &[Option<ResultColumn>], Option<String>),
+    run: Run<'_>,
+    columns: &[Option<ResultColumn>],
+    time: Option<String>,
 ) -> Result<Option<Outcome>, ExecError> {
     let text = route.finish.as_slice();
     let database = s.client.database.on_servers();
@@ -254,15 +263,15 @@ async fn finish(
         return Ok(None);
     }
     conn.flush().await?;
-    let mut writer = SinkWriter::new(s, run);
-    let Some(end) = relay_rows(s, conn, columns, &mut writer).await? else {
+    let writer = SinkWriter::new(s, run);
+    let Some(end) = relay_rows(s, conn, columns, &writer).await? else {
         return Ok(None);
     };
     let warnings = match end.warnings {
         0 => Diagnostics::default(),
         _ => diagnostics::fetch(conn).await?,
     };
-    let rows = writer.rows;
+    let rows = writer.rows.get();
     writer.end(s, end.warnings);
     Ok(Some(Outcome {
         path: Path::MultiShard,
@@ -274,8 +283,7 @@ async fn finish(
 }
 
 /// Combines a column's definition from before execution with the flags that only execution sets.
-fn with_runtime_flags((described, run): (&Option<ResultColumn>, &ResultColumn)) -> ResultColumn {
-    let described = described.as_ref().unwrap_or(run);
+fn with_runtime_flags(described: &ResultColumn, run: &ResultColumn) -> ResultColumn {
     ResultColumn {
         flags: described.flags & !RUNTIME_FLAGS | run.flags & RUNTIME_FLAGS,
         ..described.clone()
@@ -288,7 +296,7 @@ async fn relay_rows(
     s: &mut Session,
     conn: &mut ServerConn,
     columns: &[Option<ResultColumn>],
-    writer: &mut SinkWriter<'_>,
+    writer: &SinkWriter<'_>,
 ) -> Result<Option<RowsEnd>, ExecError> {
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     s.cancellable(rows.open(conn)).await??;
@@ -296,14 +304,14 @@ async fn relay_rows(
     let columns: Vec<ResultColumn> = columns
         .iter()
         .zip(rows.columns())
-        .map(with_runtime_flags)
+        .map(|(described, run)| with_runtime_flags(described.as_ref().unwrap_or(run), run))
         .collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
     writer.begin(&mut s.io, &columns);
     while s.cancellable(rows.next(conn)).await?? {
         if is_alike {
-            writer.push(&mut s.io, rows.row());
+            writer.push(&mut s.io, Row::new(&columns, rows.row()));
             writer.flush_if_full(&mut s.io).await?;
         }
     }

@@ -1,6 +1,6 @@
 //! Finds and compares the columns in the rows that the shards send for a merge.
 
-use super::row_operator::Abort;
+use super::abort::Abort;
 use super::value::ColumnReader;
 use crate::worker::Worker;
 use router::analyze::comparison::Comparison;

@@ -1,8 +1,12 @@
 //! Sort: orders rows in memory. Under a limit, it keeps only the first ones.
 
+use super::abort::Abort;
 use super::output::Output;
-use super::row_operator::{Abort, RowOperator};
 use super::value::{ColumnReader, Value, compare};
+use crate::exec::sink::{Row, RowSink};
+use crate::session::client_io::ClientIo;
+use std::cell::RefCell;
+use wire::column::ResultColumn;
 
 /// Maximum bytes of rows sorted in memory. Larger results are sorted by a server.
 const SORT_BYTES_MAX: usize = 16 << 20;
@@ -10,7 +14,9 @@ const SORT_BYTES_MAX: usize = 16 << 20;
 const ROW_OVERHEAD: usize = 128;
 
 /// Buffers rows and returns them in sort order.
-pub(super) struct Sort {
+pub(super) struct Sort<'a> {
+    out: &'a Output<'a>,
+    columns: Vec<ResultColumn>,
     readers: Vec<ColumnReader>,
     rows: Vec<(Vec<Value>, Vec<u8>)>,
     bytes: usize,
@@ -18,10 +24,12 @@ pub(super) struct Sort {
     keep: Option<usize>,
 }
 
-impl Sort {
+impl<'a> Sort<'a> {
     /// Creates a sort that may discard all but the first `keep` rows.
-    pub(super) fn new(readers: Vec<ColumnReader>, keep: Option<u64>) -> Self {
+    pub(super) fn new(readers: Vec<ColumnReader>, keep: Option<u64>, out: &'a Output<'a>) -> Self {
         Self {
+            out,
+            columns: Vec::new(),
             readers,
             rows: Vec::new(),
             bytes: 0,
@@ -34,36 +42,39 @@ impl Sort {
         self.rows.sort_by(|(a, _), (b, _)| compare(readers, a, b));
     }
 
-    /// Passes the rows to `parent` in sort order.
+    /// Passes the rows to `sink` in sort order.
     pub(super) async fn finish(
         mut self,
-        parent: &mut dyn RowOperator,
-        out: &mut Output<'_, '_>,
+        io: &mut ClientIo,
+        sink: &dyn RowSink,
     ) -> Result<(), Abort> {
         self.sort();
-        for (keys, row) in self.rows {
-            parent.push(out, &row, keys)?;
-            out.flush_if_full().await?;
+        for (_, row) in self.rows {
+            sink.push(io, Row::new(&self.columns, &row));
+            self.out.after_row(io).await?;
         }
         Ok(())
     }
 }
 
-impl RowOperator for Sort {
-    fn push(&mut self, _: &mut Output<'_, '_>, row: &[u8], keys: Vec<Value>) -> Result<(), Abort> {
-        self.bytes += size(&keys, row);
-        self.rows.push((keys, row.to_vec()));
-        if let Some(keep) = self.keep
-            && self.rows.len() >= keep.saturating_mul(2).max(1024)
+impl RowSink for RefCell<Sort<'_>> {
+    fn push(&self, _io: &mut ClientIo, row: Row<'_>) {
+        let sort = &mut *self.borrow_mut();
+        if sort.columns.is_empty() {
+            sort.columns = row.columns.to_vec();
+        }
+        sort.bytes += size(&row.keys, row.bytes);
+        sort.rows.push((row.keys, row.bytes.to_vec()));
+        if let Some(keep) = sort.keep
+            && sort.rows.len() >= keep.saturating_mul(2).max(1024)
         {
-            self.sort();
-            self.rows.truncate(keep);
-            self.bytes = self.rows.iter().map(|(k, r)| size(k, r)).sum();
+            sort.sort();
+            sort.rows.truncate(keep);
+            sort.bytes = sort.rows.iter().map(|(k, r)| size(k, r)).sum();
         }
-        if self.bytes > SORT_BYTES_MAX {
-            return Err(Abort::Unsupported);
+        if sort.bytes > SORT_BYTES_MAX {
+            sort.out.abort.set(Some(Abort::Unsupported));
         }
-        Ok(())
     }
 }
 

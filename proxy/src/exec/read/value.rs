@@ -16,7 +16,7 @@ pub(super) const UNSIGNED: u16 = 0x20;
 
 /// A decoded, comparable value.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Value {
+pub(crate) enum Value {
     Null,
     /// Integers, and temporal values as order-preserving microsecond counts.
     Int(i128),

@@ -1,6 +1,6 @@
 //! The client as a row sink.
 
-use super::{Flush, RowSink};
+use super::{Flush, Row, RowSink};
 use crate::session::client_io::{ClientIo, OUT_BYTES_MAX, OutputMark};
 use wire::caps::{CLIENT_DEPRECATE_EOF, CLIENT_SESSION_TRACK};
 use wire::column::ResultColumn;
@@ -22,8 +22,8 @@ impl RowSink for ClientSink {
         io.put_packets(|out, seq| _ = ResultWriter::begin(out, seq, columns, capabilities, status));
     }
 
-    fn push(&self, io: &mut ClientIo, row: &[u8]) {
-        io.put(row);
+    fn push(&self, io: &mut ClientIo, row: Row<'_>) {
+        io.put(row.bytes);
     }
 
     fn is_full(&self, io: &ClientIo) -> bool {

@@ -1,9 +1,10 @@
 //! An operator's side of a row sink.
 
-use super::RowSink;
+use super::{Row, RowSink};
 use crate::exec::Run;
 use crate::session::client_io::{ClientIo, OutputMark};
 use crate::session::{ExecError, Session};
+use std::cell::Cell;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::column::ResultColumn;
 use wire::rows::RowsEnd;
@@ -20,11 +21,11 @@ enum Progress {
 pub(crate) struct SinkWriter<'a> {
     sink: &'a dyn RowSink,
     status: u16,
-    progress: Progress,
+    progress: Cell<Progress>,
     /// The number of rows written.
-    pub rows: u64,
+    pub rows: Cell<u64>,
     /// Their size as packets.
-    pub bytes: usize,
+    pub bytes: Cell<usize>,
 }
 
 impl<'a> SinkWriter<'a> {
@@ -32,40 +33,41 @@ impl<'a> SinkWriter<'a> {
         Self {
             sink: run.sink,
             status: s.status() | run.more,
-            progress: Progress::NotBegun,
-            rows: 0,
-            bytes: 0,
+            progress: Cell::new(Progress::NotBegun),
+            rows: Cell::new(0),
+            bytes: Cell::new(0),
         }
     }
 
     /// Starts the result, unless it has been started.
-    pub(crate) fn begin(&mut self, io: &mut ClientIo, columns: &[ResultColumn]) {
-        if self.progress == Progress::NotBegun {
-            self.progress = Progress::Held(io.mark());
+    pub(crate) fn begin(&self, io: &mut ClientIo, columns: &[ResultColumn]) {
+        if self.progress.get() == Progress::NotBegun {
+            self.progress.set(Progress::Held(io.mark()));
             self.sink.begin(io, columns, self.status);
         }
     }
 
-    pub(crate) fn push(&mut self, io: &mut ClientIo, row: &[u8]) {
-        self.rows += 1;
-        self.bytes += wire::HEADER_LEN + row.len();
+    pub(crate) fn push(&self, io: &mut ClientIo, row: Row<'_>) {
+        self.rows.update(|n| n + 1);
+        self.bytes
+            .update(|n| n + wire::HEADER_LEN + row.bytes.len());
         self.sink.push(io, row);
     }
 
     pub(crate) fn has_enough(&self) -> bool {
-        self.progress != Progress::NotBegun && self.sink.has_enough()
+        self.progress.get() != Progress::NotBegun && self.sink.has_enough()
     }
 
-    pub(crate) async fn flush_if_full(&mut self, io: &mut ClientIo) -> Result<(), ExecError> {
+    pub(crate) async fn flush_if_full(&self, io: &mut ClientIo) -> Result<(), ExecError> {
         if self.sink.is_full(io) {
             self.flush(io).await?;
         }
         Ok(())
     }
 
-    pub(crate) async fn flush(&mut self, io: &mut ClientIo) -> Result<(), ExecError> {
+    pub(crate) async fn flush(&self, io: &mut ClientIo) -> Result<(), ExecError> {
         if let Some(flush) = self.sink.flush(io) {
-            self.progress = Progress::Flushed;
+            self.progress.set(Progress::Flushed);
             flush.await.map_err(|_| ExecError::Gone)?;
         }
         Ok(())
@@ -73,12 +75,12 @@ impl<'a> SinkWriter<'a> {
 
     /// Returns true if rows have left the sink, so that the operator can no longer decline.
     pub(crate) fn is_flushed(&self) -> bool {
-        self.progress == Progress::Flushed
+        self.progress.get() == Progress::Flushed
     }
 
     /// Withdraws the result, unless it has been flushed.
     pub(crate) fn take_back(&self, io: &mut ClientIo) {
-        if let Progress::Held(start) = self.progress {
+        if let Progress::Held(start) = self.progress.get() {
             self.sink.take_back(io, start);
         }
     }

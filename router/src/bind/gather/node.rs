@@ -1,9 +1,9 @@
-//! A gather as a node of the operator tree, and the description of its fetches.
+//! A gather and its fetches as nodes of the operator tree.
 
 use super::fetch::TableFetch;
 use super::{GatherRoute, GatherTableRoute};
 use crate::bind::explain::Explanation;
-use crate::bind::node::{Node, Properties, Steps};
+use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::plan::select::strategy::Strategy;
 
 impl Node for GatherRoute {
@@ -19,7 +19,6 @@ impl Node for GatherRoute {
     }
 
     fn describe(&self, out: &mut Explanation<'_>) {
-        fetches(self, out);
         out.put("gather shard", out.names(&[self.gather_shard]));
         let plan = out.query.and_then(|f| f.cross_shard.as_ref());
         if let Some(Ok(gather)) = plan.map(|plan| &plan.gather) {
@@ -28,12 +27,27 @@ impl Node for GatherRoute {
     }
 }
 
-pub(in crate::bind) fn fetches(route: &GatherRoute, out: &mut Explanation<'_>) {
-    for copied in &route.tables {
+impl GatherRoute {
+    /// The children that fill the temporary tables.
+    pub(in crate::bind) fn fetch_nodes(&self) -> Vec<Child<'_>> {
+        let route = self;
+        let node = |copied| Child::Part(Box::new(FetchNode { route, copied }));
+        self.tables.iter().map(node).collect()
+    }
+}
+
+/// The reads that fill one temporary table.
+struct FetchNode<'a> {
+    route: &'a GatherRoute,
+    copied: &'a GatherTableRoute,
+}
+
+impl Node for FetchNode<'_> {
+    fn describe(&self, out: &mut Explanation<'_>) {
+        let Self { route, copied } = *self;
         if copied.table.computed().is_some() {
             let view = format!("view {}, from the temporary tables", copied.table.name);
-            out.put("materialize", view);
-            continue;
+            return out.put("materialize", view);
         }
         let from = out.names(&copied.shards);
         for fetch in &copied.fetches {
@@ -73,7 +87,9 @@ fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -
         let has_values =
             |t: &&GatherTableRoute| t.fetches.iter().any(|f| f.serves.contains(&link.from.0));
         if let Some(source) = route.tables.iter().find(has_values) {
-            let (to, table, from) = (&link.to.1, &source.table.name.table, &link.from.1);
+            let to = &link.to.1;
+            let table = &source.table.name.table;
+            let from = &link.from.1;
             what += &format!("; semi-join possible on {to} = {table}.{from}");
         }
     }

@@ -2,6 +2,7 @@
 
 use super::{Part, Relay, RelayError, RelayStep};
 use crate::exec::backend::row_streams::ROW_BYTES_MAX;
+use crate::exec::sink::Row;
 use shard::{RowStream, ShardPool, StreamEnd};
 use std::future::poll_fn;
 use std::task::Poll;
@@ -19,7 +20,7 @@ impl Relay<'_> {
         }
         while has_row {
             self.end.rows += 1;
-            sink.push(self.io, rows.row());
+            sink.push(self.io, Row::new(rows.columns(), rows.row()));
             if sink.is_full(self.io)
                 && let Some(flush) = sink.flush(self.io)
             {

@@ -1,6 +1,6 @@
 //! The interface of aggregate functions, whether they combine the shards' partial values or fold single rows.
 
-use crate::exec::read::row_operator::Abort;
+use crate::exec::read::abort::Abort;
 use crate::exec::read::value::{ColumnReader, Value};
 use errors::ReadError;
 use wire::Malformed;

@@ -1,8 +1,8 @@
 //! Aggregate functions whose result follows from the shards' partial results.
 
 use super::accumulator::{Accumulator, Computed, GroupRow};
+use crate::exec::read::abort::Abort;
 use crate::exec::read::row_layout::RowLayout;
-use crate::exec::read::row_operator::Abort;
 use crate::exec::read::value::{ColumnReader, Value};
 use errors::ReadError;
 use router::plan::select::merge::{ColumnAt, Combine};

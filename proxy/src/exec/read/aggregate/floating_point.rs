@@ -2,8 +2,8 @@
 //! any other formula gives different last digits.
 
 use super::accumulator::{Accumulator, Computed, GroupRow, INEXACT};
+use crate::exec::read::abort::Abort;
 use crate::exec::read::row_layout::RowLayout;
-use crate::exec::read::row_operator::Abort;
 use crate::exec::read::value::{ColumnReader, Value};
 use router::plan::select::merge::{FoldedDouble, Statistic};
 use wire::column::{ResultColumn, column_type as t};

@@ -2,8 +2,8 @@
 //! a server measures their length in their own character set.
 
 use super::accumulator::{Accumulator, Computed, GroupRow, INEXACT, Truncation};
+use crate::exec::read::abort::Abort;
 use crate::exec::read::row_layout::RowLayout;
-use crate::exec::read::row_operator::Abort;
 use crate::exec::read::value::Value;
 use router::plan::select::merge::{ColumnAt, FoldedConcat};
 use wire::Malformed;
@@ -162,7 +162,8 @@ impl Accumulator for GroupConcat<'_> {
         if group.truncated_at.is_some() || group.rows >= params.rows_max {
             return Ok(());
         }
-        let (start, room) = (value.len(), params.length_max - group.length);
+        let start = value.len();
+        let room = params.length_max - group.length;
         if group.rows > 0 {
             value.extend_from_slice(&params.separator);
         }

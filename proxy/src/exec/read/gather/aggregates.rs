@@ -1,30 +1,37 @@
 //! Loads partial aggregates from the shards into temporary tables.
 
 use super::connection::GatherConn;
+use super::fetch::copy_from_shards;
 use super::fetcher::{Fetcher, Locking, Progress, count_reads};
 use super::shard_query::ShardQuery;
-use super::source::Sources;
-use super::temp_tables::{Budget, copy_from_shards};
-use crate::exec::backend::bound_statement::BoundStatement;
+use super::source::{Reads, Sources};
+use super::temp_tables::Budget;
+use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
-use catalog::Catalog;
 use router::bind::partial_aggregation::PartialRoute;
 
 /// Loads the partial aggregates, which the shards compute under the session's settings, and gathers any other
 /// tables that the statement needs, all from one read view. Returns the bytes copied, or `None` if a shard
 /// raises a warning.
 pub(in crate::exec) async fn load_aggregates(
-    (worker, client, branches): (&Worker, &ClientState, &mut Branches),
+    worker: &Worker,
+    client: &ClientState,
+    branches: &mut Branches,
     gather: &mut GatherConn,
-    (catalog, route, bound): (&Catalog, &PartialRoute, Option<&BoundStatement<'_>>),
+    route: &PartialRoute,
+    run: Run<'_>,
     time: Option<&str>,
 ) -> Result<Option<usize>, ExecError> {
     let mut budget = Budget::new(worker);
-    let reads = route.parts.len() + route.gather.as_ref().map_or(0, |c| count_reads(c).0);
-    let sources = Sources::for_reads(worker, client, branches, (reads, true));
+    let count = route.parts.len() + route.gather.as_ref().map_or(0, |c| count_reads(c).count);
+    let reads = Reads {
+        count,
+        are_filtered: true,
+    };
+    let sources = Sources::for_reads(worker, client, branches, reads);
     let mut sources = match route.gather {
         Some(_) => sources.with_default_database(),
         None => sources.for_client_text(),
@@ -37,16 +44,15 @@ pub(in crate::exec) async fn load_aggregates(
             let query = ShardQuery {
                 time,
                 is_set: part.groups == part.columns.len(),
-                ..ShardQuery::new(&part.shards, &part.select).with_params(&part.params, bound)
+                ..ShardQuery::new(&part.shards, &part.select).with_params(&part.params, run.bound)
             };
             if copy_from_shards(&mut sources, gather, &part.table, query, &mut budget).await? > 0 {
                 return Ok::<_, ExecError>(false);
             }
         }
         if let Some(rest) = &route.gather {
-            let mut fetcher = Fetcher::new((catalog, rest, bound), Locking::NOTHING, time);
-            let reading = (&mut sources, &mut budget);
-            let ended = fetcher.advance(client, reading, gather).await?;
+            let mut fetcher = Fetcher::new(rest, run, Locking::NOTHING, time);
+            let ended = fetcher.advance(&mut sources, &mut budget, gather).await?;
             return Ok(matches!(ended, Progress::Done));
         }
         Ok(true)

@@ -1,17 +1,17 @@
 //! Runs the reads that load the temporary tables, one at a time in schedule order.
 
 use super::connection::GatherConn;
+use super::fetch::copy_from_shards;
 use super::pushdown_error::is_expression_error;
 use super::reference_locks;
 use super::semi_join;
 use super::shard_query::ShardQuery;
-use super::source::Sources;
-use super::temp_tables::{Budget, copy_from_shards, create_tables, lock_of};
+use super::source::{Reads, Sources};
+use super::temp_tables::{Budget, create_tables, lock_of};
 use crate::estimate_cache::EstimateCache;
-use crate::exec::backend::bound_statement::BoundStatement;
+use crate::exec::Run;
 use crate::session::ExecError;
-use crate::session::client_state::ClientState;
-use catalog::{Catalog, ShardId, TableName};
+use catalog::{ShardId, TableName};
 use router::bind::gather::GatherRoute;
 use router::bind::gather::estimate::{LockScope, ReadEstimate};
 use router::bind::gather::locking_limit::FirstRowsRead;
@@ -55,7 +55,8 @@ pub(super) enum Progress {
 
 /// Fetches the tables of one route into temporary tables.
 pub(super) struct Fetcher<'r> {
-    statement: (&'r Catalog, &'r GatherRoute, Option<&'r BoundStatement<'r>>),
+    route: &'r GatherRoute,
+    run: Run<'r>,
     locking: Locking<'r>,
     time: Option<&'r str>,
     schedule: FetchSchedule<'r>,
@@ -70,15 +71,17 @@ pub(super) struct Fetcher<'r> {
 impl<'r> Fetcher<'r> {
     /// Creates a fetcher. `time` is the value of NOW() on all shards.
     pub(super) fn new(
-        statement: (&'r Catalog, &'r GatherRoute, Option<&'r BoundStatement<'r>>),
+        route: &'r GatherRoute,
+        run: Run<'r>,
         locking: Locking<'r>,
         time: Option<&'r str>,
     ) -> Self {
         Self {
-            statement,
+            route,
+            run,
             locking,
             time,
-            schedule: FetchSchedule::new(statement.1, locking.locks),
+            schedule: FetchSchedule::new(route, locking.locks),
             estimates: None,
             next: None,
             targets: Vec::new(),
@@ -101,15 +104,16 @@ impl<'r> Fetcher<'r> {
     /// [`Progress::FirstRows`].
     pub(super) async fn advance(
         &mut self,
-        client: &ClientState,
-        (sources, budget): (&mut Sources<'_>, &mut Budget),
+        sources: &mut Sources<'_>,
+        budget: &mut Budget,
         gather: &mut GatherConn,
     ) -> Result<Progress, ExecError> {
-        let (catalog, route, _) = self.statement;
+        let catalog = self.run.catalog;
+        let route = self.route;
         let mut resumed = self.next.take().map(FetchStep::Copy);
         if resumed.is_none() {
-            (gather.searches, gather.tie_breakers) =
-                (route.searches.clone(), route.tie_breakers.clone());
+            gather.searches = route.searches.clone();
+            gather.tie_breakers = route.tie_breakers.clone();
             super::view_collation::check(sources, catalog, route).await?;
             self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
         }
@@ -118,7 +122,8 @@ impl<'r> Fetcher<'r> {
             let (read, is_estimate) = match resumed.take().or_else(|| self.schedule.step()) {
                 None => return Ok(Progress::Done),
                 Some(FetchStep::Keys(source, link)) => {
-                    let keys = semi_join::keys((sources.worker, client), gather, source, link);
+                    let keys =
+                        semi_join::keys((sources.worker, sources.client), gather, source, link);
                     let keys = keys.await?;
                     let packet = gather.conn()?.packet_bytes_max().await?;
                     self.schedule.record_keys(link, keys.as_ref(), packet);
@@ -142,7 +147,7 @@ impl<'r> Fetcher<'r> {
                 return Ok(Progress::FirstRows(first));
             }
             let result = self
-                .execute_read((sources, budget), gather, &read, is_estimate)
+                .execute_read(sources, budget, gather, &read, is_estimate)
                 .await;
             let pushdown_failed = result
                 .as_ref()
@@ -190,12 +195,14 @@ impl<'r> Fetcher<'r> {
     /// Copies the rows of a read, or only estimates their number. Returns the warning count.
     async fn execute_read(
         &mut self,
-        (sources, budget): (&mut Sources<'_>, &mut Budget),
+        sources: &mut Sources<'_>,
+        budget: &mut Budget,
         gather: &mut GatherConn,
         read: &TableRead<'r>,
         is_estimate: bool,
     ) -> Result<u32, ExecError> {
-        let (table, needs_session) = (&read.copied.table, read.copied.needs_session());
+        let table = &read.copied.table;
+        let needs_session = read.copied.needs_session();
         let lock = self.lock_of(read);
         let known = self.hintable_indexes(sources, gather, read).await?;
         if needs_session {
@@ -203,7 +210,8 @@ impl<'r> Fetcher<'r> {
         } else {
             sources.use_session_settings(table.has_computed_columns)
         }
-        let ((catalog, _, bound), time) = (self.statement, self.time.filter(|_| needs_session));
+        let Run { catalog, bound, .. } = self.run;
+        let time = self.time.filter(|_| needs_session);
         let locks = !is_estimate && !lock.is_empty();
         let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
@@ -261,8 +269,10 @@ impl<'r> Fetcher<'r> {
 }
 
 /// Returns the number of reads, and whether any of them has predicates.
-pub(super) fn count_reads(route: &GatherRoute) -> (usize, bool) {
+pub(super) fn count_reads(route: &GatherRoute) -> Reads {
     let fetches = || route.tables.iter().flat_map(|t| &t.fetches);
-    let filtered = fetches().any(|f| f.filter.is_some() || !f.links.is_empty());
-    (fetches().count(), filtered)
+    Reads {
+        count: fetches().count(),
+        are_filtered: fetches().any(|f| f.filter.is_some() || !f.links.is_empty()),
+    }
 }

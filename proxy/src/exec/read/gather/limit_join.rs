@@ -139,8 +139,7 @@ async fn run_pass(
     part: LeadingRows,
     run: Run<'_>,
 ) -> Result<PassResult, ExecError> {
-    let gathered = match pass::run(s, gather, (&route.with_leading_rows(part), locking), run).await
-    {
+    let gathered = match pass::run(s, gather, &route.with_leading_rows(part), locking, run).await {
         Ok(PassOutcome::Gathered(gathered)) => gathered,
         Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
         Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),

@@ -28,11 +28,13 @@ pub(super) enum PassOutcome {
 pub(super) async fn run(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, locking): (&GatherRoute, Locking<'_>),
+    route: &GatherRoute,
+    locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<PassOutcome, ExecError> {
-    let (time, isolation) = (gather.time.clone(), isolation_variable(s));
-    let mut fetcher = Fetcher::new((run.catalog, route, run.bound), locking, time.as_deref());
+    let time = gather.time.clone();
+    let isolation = isolation_variable(s);
+    let mut fetcher = Fetcher::new(route, run, locking, time.as_deref());
     fetcher.estimates = Some(&run.plan.estimates);
     let mut budget = Budget::new(&s.worker);
     gather.clear(&s.worker).await?;
@@ -41,7 +43,9 @@ pub(super) async fn run(
         .staged
         .is_some_and(|staged| reads_as_writer(s, route, staged));
     loop {
-        let (worker, client, thread) = (&*s.worker, &s.client, gather.thread());
+        let worker = &*s.worker;
+        let client = &s.client;
+        let thread = gather.thread();
         let sources = Sources::for_reads(worker, client, &mut s.branches, count_reads(route));
         let mut sources = if locking.is_dry_run {
             sources.outside_transaction(isolation)
@@ -55,9 +59,7 @@ pub(super) async fn run(
             if locking.is_dry_run && !connect(&mut sources, route).await {
                 return Ok(None);
             }
-            let progress = fetcher
-                .advance(client, (&mut sources, &mut budget), gather)
-                .await?;
+            let progress = fetcher.advance(&mut sources, &mut budget, gather).await?;
             match &progress {
                 Progress::Done => sources.close().await?,
                 Progress::PushdownFailed(_) => sources.abandon().await,
@@ -87,7 +89,8 @@ pub(super) async fn run(
     }
     let views = gather.compute_views(&s.worker, &s.client, (run.catalog, route));
     s.cancellable(views).await??;
-    let (bytes, targets) = (budget.bytes, fetcher.targets);
+    let bytes = budget.bytes;
+    let targets = fetcher.targets;
     Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
 }
 

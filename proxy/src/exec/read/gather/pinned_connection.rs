@@ -49,7 +49,7 @@ async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
     // Interrupting the statement in the middle of a response also closes the connection.
     let pinned = |s: &Session| s.branches.iter().filter(|b| !b.pins.is_empty()).count();
     let pinned_before = pinned(s);
-    let gathered = row_copy::copy(s, &mut gather, (route, None), run).await;
+    let gathered = row_copy::copy(s, &mut gather, route, None, run).await;
     let had_lost = had_lost || pinned(s) < pinned_before;
     let result = match gathered {
         Ok(_) => run_statement(s, &mut gather, run).await,

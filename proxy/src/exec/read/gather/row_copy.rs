@@ -19,7 +19,8 @@ use std::borrow::Cow;
 pub(in crate::exec) async fn copy(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, staged): (&GatherRoute, Option<&StagedWrite>),
+    route: &GatherRoute,
+    staged: Option<&StagedWrite>,
     run: Run<'_>,
 ) -> Result<Gathered, ExecError> {
     let locks = if !(staged.is_some() || run.plan.flags.locking || route.locks_rows()) {
@@ -42,8 +43,8 @@ pub(in crate::exec) async fn copy(
     }
     let worker = s.worker.clone();
     let steps = s.client.statement.steps.clone();
-    let passes = Box::pin(passes(s, gather, (route, locking), run));
-    let gathered = with_gather_timeout((&worker, &steps), passes).await?;
+    let passes = Box::pin(passes(s, gather, route, locking, run));
+    let gathered = with_gather_timeout(&worker, &steps, passes).await?;
     key_moves::check(s)?;
     Ok(gathered)
 }
@@ -51,7 +52,8 @@ pub(in crate::exec) async fn copy(
 async fn passes(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, locking): (&GatherRoute, Locking<'_>),
+    route: &GatherRoute,
+    locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<Gathered, ExecError> {
     let mut route = Cow::Borrowed(route);
@@ -66,7 +68,7 @@ async fn passes(
     }
     // Pushdown fails at most once per table.
     for _ in 0..=route.tables.len() {
-        match pass::run(s, gather, (&route, locking), run).await? {
+        match pass::run(s, gather, &route, locking, run).await? {
             PassOutcome::Gathered(gathered) => return Ok(gathered),
             PassOutcome::PushdownFailed(table) => route.to_mut().disable_session_pushdown(&table),
             PassOutcome::NotTried => break,

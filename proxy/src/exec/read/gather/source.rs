@@ -34,6 +34,14 @@ const NO_CONNECTION: AvailabilityError = AvailabilityError::UnexpectedState {
     what: "a source shard has no connection",
 };
 
+/// The queries that a statement sends to its sources.
+#[derive(Default)]
+pub(in crate::exec) struct Reads {
+    pub count: usize,
+    /// Predicates of the client's statement are pushed down.
+    pub are_filtered: bool,
+}
+
 /// The shard connections from which a statement reads its rows.
 pub(in crate::exec) struct Sources<'s> {
     pub(in crate::exec) worker: &'s Worker,
@@ -86,16 +94,15 @@ impl<'s> Sources<'s> {
         client: &'s ClientState,
         branches: &'s mut Branches,
     ) -> Self {
-        Self::for_reads(worker, client, branches, (1, false))
+        Self::for_reads(worker, client, branches, Reads::default())
     }
 
-    /// Creates the sources for a statement with `tables` tables. `filtered` is true if predicates of the
-    /// client's statement are pushed down.
+    /// Creates the sources for the reads of a client's statement.
     pub(in crate::exec) fn for_reads(
         worker: &'s Worker,
         client: &'s ClientState,
         branches: &'s mut Branches,
-        (tables, filtered): (usize, bool),
+        reads: Reads,
     ) -> Self {
         branches.begin_cross_shard_read(client);
         // Other connections would wait for the session's own locks, and lack its temporary tables.
@@ -109,7 +116,7 @@ impl<'s> Sources<'s> {
             Settings::default()
         });
         settings.restore(ACTIVE_ROLE, &client.settings.all);
-        if filtered {
+        if reads.are_filtered {
             // Reads are not validated, and predicates must evaluate under the client's SQL mode.
             let mode = client.settings.all.get("sql_mode");
             settings.set("sql_mode", mode.unwrap_or("DEFAULT"));
@@ -122,7 +129,7 @@ impl<'s> Sources<'s> {
             settings,
             override_settings: None,
             in_session,
-            needs_snapshot: tables > 1,
+            needs_snapshot: reads.count > 1,
             leases: Vec::new(),
             variables: false,
             writes: false,
@@ -134,11 +141,9 @@ impl<'s> Sources<'s> {
     /// Reads on separate connections, so that the session's snapshot is not established, and at READ
     /// UNCOMMITTED, so that its changes are visible. `isolation` names the isolation level variable.
     pub(in crate::exec) fn outside_transaction(mut self, isolation: &'static str) -> Self {
-        (
-            self.in_session,
-            self.needs_snapshot,
-            self.isolation_variable,
-        ) = (false, false, Some(isolation));
+        self.in_session = false;
+        self.needs_snapshot = false;
+        self.isolation_variable = Some(isolation);
         let mut settings = (*self.settings).clone();
         settings.set("autocommit", "DEFAULT");
         self.settings = self.interned(settings);
@@ -227,7 +232,8 @@ impl<'s> Sources<'s> {
         shard: ShardId,
         name: &TableName,
     ) -> Result<String, ExecError> {
-        let (worker, catalog) = (self.worker, self.worker.catalog());
+        let worker = self.worker;
+        let catalog = self.worker.catalog();
         // A job changes definitions within one epoch, and a temporary table hides the real one.
         let is_stable = !catalog.jobs.values().any(|job| job.works_on(name))
             && !self.branches.iter().any(|b| b.pins.may_have_tables());
@@ -254,10 +260,8 @@ impl<'s> Sources<'s> {
         shard: ShardId,
         name: &TableName,
     ) -> Result<String, ExecError> {
-        let (before, defaults) = (
-            self.override_settings.clone(),
-            self.worker.shared.defaults(),
-        );
+        let before = self.override_settings.clone();
+        let defaults = self.worker.shared.defaults();
         let settings = before.as_ref().unwrap_or(&self.settings);
         let mode = settings.get("sql_mode").filter(|mode| *mode != "DEFAULT");
         let mut parts = mode.unwrap_or(defaults.sql_mode()).split([',', '\'']);
@@ -368,20 +372,19 @@ impl<'s> Sources<'s> {
             // The server would not report this error, because this shard holds no table locks.
             return Err(WriteError::NotLocked.into());
         }
-        let (worker, client, variables) = (self.worker, self.client, self.variables);
+        let worker = self.worker;
+        let client = self.client;
+        let branches = &mut *self.branches;
         if self.writes {
-            self.branches
-                .acquire(worker, client, shard, variables)
+            branches
+                .acquire(worker, client, shard, self.variables)
                 .await?
         } else {
-            let reads = self
-                .branches
-                .acquire_to_read(worker, client, shard, variables);
+            let reads = branches.acquire_to_read(worker, client, shard, self.variables);
             reads.await?
         };
-        let (session, database) = (self.client.info.id, self.database());
-        self.branches
-            .follow_lock_waits(&self.worker.lock_waits, session);
+        branches.follow_lock_waits(&worker.lock_waits, client.info.id);
+        let database = self.database();
         let branch = self.branches.held_for(&client.statement.steps, shard)?;
         let conn = branch.conn()?;
         let settings = self.override_settings.as_ref().unwrap_or(&self.settings);

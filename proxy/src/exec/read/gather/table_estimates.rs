@@ -3,7 +3,7 @@
 use super::pass::connect;
 use super::semi_join::estimate;
 use super::shard_query::ShardQuery;
-use super::source::Sources;
+use super::source::{Reads, Sources};
 use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::session::cancellation::cancellable;
@@ -23,11 +23,13 @@ pub(crate) async fn of(
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<Option<Vec<RowEstimate>>, ExecError> {
-    let (isolation, was_idle) = (
-        isolation_variable(s),
-        s.branches.transaction == Transaction::Idle,
-    );
-    let sources = Sources::for_reads(&s.worker, &s.client, &mut s.branches, (1, true));
+    let isolation = isolation_variable(s);
+    let was_idle = s.branches.transaction == Transaction::Idle;
+    let reads = Reads {
+        count: 1,
+        are_filtered: true,
+    };
+    let sources = Sources::for_reads(&s.worker, &s.client, &mut s.branches, reads);
     let mut sources = sources.outside_transaction(isolation);
     let work = async {
         connect(&mut sources, route).await.then_some(())?;

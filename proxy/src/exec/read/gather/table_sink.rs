@@ -1,13 +1,12 @@
 //! The row sink that loads a temporary table, on one connection or on several at once.
 
-use crate::exec::sink::{Flush, RowSink};
+use crate::exec::sink::{Flush, Row, RowSink};
 use crate::session::ExecError;
-use crate::session::client_io::ClientIo;
 use crate::session::multi_step::Steps;
 use catalog::TableName;
 use errors::{AvailabilityError, ReadError, SessionError};
 use futures_util::future::join_all;
-use shard::{Batch, RowStream, ServerConn};
+use shard::{Batch, ServerConn};
 use std::cell::{Cell, RefCell};
 use wire::column::ResultColumn;
 use wire::rows::RowsEnd;
@@ -26,8 +25,6 @@ pub(in crate::exec) struct Conversion<'c> {
 /// Inserts binary-protocol rows in batches, with one batch in flight per connection.
 pub(in crate::exec) struct TableSink<'c> {
     targets: RefCell<Vec<(&'c mut ServerConn, Batch)>>,
-    /// The columns of an operator's result.
-    columns: RefCell<Vec<ResultColumn>>,
     /// Why an operator's rows were not inserted.
     error: RefCell<Option<ExecError>>,
     steps: &'c Steps,
@@ -46,20 +43,10 @@ impl<'c> TableSink<'c> {
         let with_batch = |conn| (conn, Batch::new(table, columns));
         Self {
             targets: RefCell::new(conns.into_iter().map(with_batch).collect()),
-            columns: RefCell::default(),
             error: RefCell::default(),
             steps,
             conversion: None,
         }
-    }
-
-    /// Inserts the current row of a stream.
-    pub(in crate::exec) async fn copy_row(&mut self, rows: &RowStream) -> Result<(), ExecError> {
-        self.add(rows.columns(), rows.row())?;
-        if self.may_be_full() {
-            self.send_full().await?;
-        }
-        Ok(())
     }
 
     fn add(&self, columns: &[ResultColumn], row: &[u8]) -> Result<(), ExecError> {
@@ -73,10 +60,6 @@ impl<'c> TableSink<'c> {
             }
         }
         Ok(())
-    }
-
-    fn may_be_full(&self) -> bool {
-        self.targets.borrow().iter().any(|(_, b)| b.may_be_full())
     }
 
     async fn send_full(&self) -> Result<(), ExecError> {
@@ -131,29 +114,27 @@ impl<'c> TableSink<'c> {
 }
 
 /// The operator must run in the binary protocol.
-impl RowSink for TableSink<'_> {
-    fn begin(&self, _io: &mut ClientIo, columns: &[ResultColumn], _status: u16) {
+impl<Io> RowSink<Io> for TableSink<'_> {
+    fn begin(&self, _io: &mut Io, columns: &[ResultColumn], _status: u16) {
         if self
             .conversion
             .is_some_and(|conversion| !(conversion.accepts)(columns))
         {
             self.error.replace(Some(INEXACT.into()));
         }
-        self.columns.replace(columns.to_vec());
         self.targets
             .borrow_mut()
             .iter_mut()
             .for_each(|(_, batch)| batch.clear());
     }
 
-    fn push(&self, _io: &mut ClientIo, row: &[u8]) {
-        if !self.has_enough() {
-            self.error
-                .replace(self.add(&self.columns.borrow(), row).err());
+    fn push(&self, _io: &mut Io, row: Row<'_>) {
+        if self.error.borrow().is_none() {
+            self.error.replace(self.add(row.columns, row.bytes).err());
         }
     }
 
-    fn end(&self, _io: &mut ClientIo, end: RowsEnd) {
+    fn end(&self, _io: &mut Io, end: RowsEnd) {
         if self.conversion.is_some() && end.warnings > 0 {
             self.error.replace(Some(INEXACT.into()));
         }
@@ -163,13 +144,17 @@ impl RowSink for TableSink<'_> {
         self.error.borrow().is_some()
     }
 
-    fn is_full(&self, _io: &ClientIo) -> bool {
-        self.may_be_full()
+    fn take_error(&self) -> Option<ExecError> {
+        self.error.take()
     }
 
-    fn flush<'a>(&'a self, _io: &'a mut ClientIo) -> Option<Flush<'a>> {
+    fn is_full(&self, _io: &Io) -> bool {
+        self.targets.borrow().iter().any(|(_, b)| b.may_be_full())
+    }
+
+    fn flush<'a>(&'a self, _io: &'a mut Io) -> Option<Flush<'a>> {
         Some(Box::pin(async {
-            if !self.has_enough() {
+            if self.error.borrow().is_none() {
                 // This error stays if the flush is dropped, which loses its rows.
                 self.error.replace(Some(SessionError::Interrupted.into()));
                 self.error.replace(self.send_full().await.err());

@@ -1,9 +1,8 @@
-//! Creates the temporary tables of a gather and copies rows from the shards into them.
+//! Creates the temporary tables of a gather, and limits what is copied into them.
 
 use super::connection::GatherConn;
 use super::exact_definition;
 use super::exact_definition::InexactDdl;
-use super::shard_query::ShardQuery;
 use super::source::Sources;
 use crate::session::ExecError;
 use crate::session::multi_step::Steps;
@@ -28,7 +27,7 @@ pub(super) struct Budget {
     bytes_max: usize,
     rows_max: u64,
     pub bytes: usize,
-    rows: u64,
+    pub rows: u64,
 }
 
 impl Budget {
@@ -42,8 +41,9 @@ impl Budget {
         }
     }
 
-    fn spend(&mut self, bytes: usize) -> Result<(), ExecError> {
-        (self.bytes, self.rows) = (self.bytes + bytes, self.rows + 1);
+    pub(super) fn spend(&mut self, bytes: usize) -> Result<(), ExecError> {
+        self.bytes += bytes;
+        self.rows += 1;
         let (what, setting, max) = if self.bytes > self.bytes_max {
             ("bytes", "gather_bytes_max", self.bytes_max as u64)
         } else if self.rows > self.rows_max {
@@ -57,7 +57,8 @@ impl Budget {
 
 /// Runs `work` under `pool.gather_timeout_ms`; 0 means no limit.
 pub(in crate::exec) async fn with_gather_timeout<T>(
-    (worker, steps): (&Worker, &Steps),
+    worker: &Worker,
+    steps: &Steps,
     work: impl Future<Output = Result<T, ExecError>>,
 ) -> Result<T, ExecError> {
     match worker.shared.pool.gather_timeout_ms.get() {
@@ -83,9 +84,11 @@ pub(in crate::exec) async fn create_tables(
     route: &GatherRoute,
     staged: Option<&StagedWrite>,
 ) -> Result<Vec<(TableName, StagingDefinition)>, ExecError> {
-    let (mut targets, flavor) = (Vec::new(), sources.worker.flavor.get());
+    let mut targets = Vec::new();
+    let flavor = sources.worker.flavor.get();
     for copied in &route.tables {
-        let (table, name) = (&copied.table, &copied.table.name);
+        let table = &copied.table;
+        let name = &copied.table.name;
         let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
         // The scale of a division in a view depends on a session setting.
         sources.use_session_settings(table.is_view);
@@ -112,7 +115,8 @@ pub(super) fn lock_of<'c>(copied: &'c GatherTableRoute, staged: Option<&StagedWr
 }
 
 fn temp_table_error(name: &TableName, why: impl ToString) -> ExecError {
-    let (table, why) = (name.to_string(), why.to_string());
+    let table = name.to_string();
+    let why = why.to_string();
     Refusal::from(ReadError::GatherDefinition { table, why }).into()
 }
 
@@ -167,12 +171,12 @@ async fn read_only_definition(
     shard: ShardId,
     table: &GatherTable,
 ) -> Result<TempTableDefinition, ExecError> {
-    let (name, flavor) = (&table.name, sources.worker.flavor.get());
+    let name = &table.name;
+    let flavor = sources.worker.flavor.get();
     let keeps = |c: &str| table.needs_column(c);
     if !table.is_view {
-        let (of, shows) = ((&*name.database, &*name.table), |c: &str| {
-            table.needs_index_on(c)
-        });
+        let of = (&*name.database, &*name.table);
+        let shows = |c: &str| table.needs_index_on(c);
         let derive = |create: &str| {
             temp_table_for_table((create, flavor), of, keeps, shows)
                 .map_err(|why| temp_table_error(name, why))
@@ -195,7 +199,8 @@ async fn read_only_definition(
             format!("the session's {variable} may change its column types; set that to DEFAULT");
         return Err(temp_table_error(name, why));
     }
-    let (conn, view) = (sources.conn(shard).await?, name.quoted());
+    let conn = sources.conn(shard).await?;
+    let view = name.quoted();
     let rows = conn.ignoring_state_changes(async |conn| conn.column_definitions(&view).await);
     let rows = rows.await?;
     let is_outdated = |row: &Vec<String>| match &row[..] {
@@ -240,27 +245,4 @@ async fn read_only_definition(
         shadow.create = create.map_err(|e| inexact_ddl_error(name, &e))?;
     }
     Ok(shadow)
-}
-
-/// Runs `query` on its shards in parallel and inserts the rows as they arrive. Returns the warning count.
-pub(super) async fn copy_from_shards(
-    sources: &mut Sources<'_>,
-    gather: &mut GatherConn,
-    table: &TableName,
-    query: ShardQuery<'_>,
-    budget: &mut Budget,
-) -> Result<u32, ExecError> {
-    let statement = &sources.client.statement;
-    let profiled = statement.profile.enter("fetch", query.select);
-    let before = *budget;
-    let mut sink = gather.sink(table, &statement.steps)?;
-    let copying = query.read(sources, async |_, rows| {
-        budget.spend(rows.row().len())?;
-        sink.copy_row(rows).await
-    });
-    let copied = copying.await;
-    let warnings = sink.finish(copied).await;
-    let size = (budget.rows - before.rows, budget.bytes - before.bytes);
-    statement.profile.leave(profiled, query.shards, size);
-    warnings
 }

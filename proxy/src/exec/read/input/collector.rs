@@ -1,7 +1,7 @@
 //! The row sink of an input: collects a bounded result in memory.
 
 use crate::exec::operator::NoResult;
-use crate::exec::sink::RowSink;
+use crate::exec::sink::{Row, RowSink};
 use crate::session::Session;
 use crate::session::client_io::ClientIo;
 use std::cell::{Cell, RefCell};
@@ -65,13 +65,14 @@ impl<C: Collection> RowSink for Collector<C> {
         };
     }
 
-    fn push(&self, _io: &mut ClientIo, row: &[u8]) {
+    fn push(&self, _io: &mut ClientIo, row: Row<'_>) {
         let collected = &mut *self.collected.borrow_mut();
         let Ok(collection) = collected else { return };
-        self.bytes.update(|n| n + wire::HEADER_LEN + row.len());
+        self.bytes
+            .update(|n| n + wire::HEADER_LEN + row.bytes.len());
         if self.bytes.get() > self.bytes_max {
             *collected = Err(TOO_MANY_ROWS);
-        } else if let Err(why) = collection.add(row) {
+        } else if let Err(why) = collection.add(row.bytes) {
             *collected = Err(why);
         }
     }

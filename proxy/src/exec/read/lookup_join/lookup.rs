@@ -24,10 +24,12 @@ pub(super) async fn run(
     s: &mut Session,
     inputs: &mut Inputs<'_>,
     input: &JoinInput<FilterText>,
-    (keys, rows_max): (&[Option<Key>], u64),
+    keys: &[Option<Key>],
+    rows_max: u64,
 ) -> Result<(Option<InputRows>, Matches), NoResult> {
     let keys = Vec::from_iter(BTreeSet::from_iter(keys.iter().flatten()));
-    let (mut all, mut matches) = (None::<InputRows>, Matches::new());
+    let mut all = None::<InputRows>;
+    let mut matches = Matches::new();
     let longest = keys
         .iter()
         .map(|key| key.iter().map(Vec::len).sum())
@@ -69,7 +71,7 @@ pub(super) async fn run(
         }
         for row in 0..rows.len() {
             // With several key columns, a row may have values of different keys.
-            let key = key_of(input, (&rows, row), &values)?;
+            let key = key_of(input, &rows, row, &values)?;
             if batch.binary_search(&&key).is_ok() {
                 matches.entry(key).or_default().push((first + row) as u32);
             }
@@ -85,7 +87,8 @@ pub(super) async fn run(
 /// Returns the key that a row matches.
 fn key_of(
     input: &JoinInput<FilterText>,
-    (rows, row): (&InputRows, usize),
+    rows: &InputRows,
+    row: usize,
     values: &[KeySet],
 ) -> Result<Key, NoResult> {
     let mut cells = (input.width..).map(|column| rows.text(row, column)?.ok_or(INEXACT_VALUE));

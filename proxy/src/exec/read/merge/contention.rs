@@ -31,7 +31,8 @@ pub(super) fn note(s: &Session, run: Run<'_>) {
 /// If the statement was recently contended, locks the first row of the first shard that has one.
 pub(super) async fn queue(
     s: &mut Session,
-    (route, first): (&MergeRoute, &LockProbe),
+    route: &MergeRoute,
+    first: &LockProbe,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
     let statement = (run.plan.digest.id, run.plan.tables.to_vec());

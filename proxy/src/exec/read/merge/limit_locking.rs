@@ -46,7 +46,8 @@ impl LockPlan {
     /// Creates a plan in which shard `n` locks its first `rows[n]` rows.
     pub(super) fn of_first(
         s: &Session,
-        (route, first): (&MergeRoute, &LockProbe),
+        route: &MergeRoute,
+        first: &LockProbe,
         rows: &[u64],
         run: Run<'_>,
     ) -> Self {
@@ -63,27 +64,28 @@ impl LockPlan {
 /// first.
 pub(super) async fn lock_plans(
     s: &mut Session,
-    (route, first): (&MergeRoute, &LockProbe),
+    route: &MergeRoute,
+    first: &LockProbe,
     run: Run<'_>,
 ) -> Result<Vec<LockPlan>, ExecError> {
     if keeps_locks(s) {
-        contention::queue(s, (route, first), run).await?;
+        contention::queue(s, route, first, run).await?;
     }
     let locks_gaps = locks_gaps(s);
     let table = first.table.as_deref().filter(|_| keeps_locks(s));
     // The session's own changes count. Without gap locks, it must wait for rows that others are deleting.
     let taken = match (locks_gaps, table) {
         (true, Some(table)) => {
-            unlocked_probe::with_literals(s, (route, table), first.rows, run).await?
+            unlocked_probe::with_literals(s, route, table, first.rows, run).await?
         }
-        (true, None) => probe(s, (route, &first.probe_sql()), UNCOMMITTED, run).await?,
-        (false, _) => probe(s, (route, &first.probe_sql()), COMMITTED, run).await?,
+        (true, None) => probe(s, route, &first.probe_sql(), UNCOMMITTED, run).await?,
+        (false, _) => probe(s, route, &first.probe_sql(), COMMITTED, run).await?,
     };
     // With fewer than LIMIT rows, all of them are in the result.
     let Some(taken) = taken.filter(|t| t.keys.len() as u64 == first.rows) else {
         return Ok(Vec::new());
     };
-    let of = |rows: &[u64]| LockPlan::of_first(s, (route, first), rows, run);
+    let of = |rows: &[u64]| LockPlan::of_first(s, route, first, rows, run);
     if !locks_gaps {
         let proof = Proof::Probes(first.probe_sql());
         return Ok(vec![LockPlan {
@@ -99,7 +101,8 @@ pub(super) async fn lock_plans(
     };
     let backwards = table.and_then(|table| Gaps::of(table, taken, run));
     let backwards = backwards.map(|gaps| {
-        let (mut rows, mut limits) = (limits.clone(), limits);
+        let mut rows = limits.clone();
+        let mut limits = limits;
         for n in gaps.shards() {
             (rows[n], limits[n]) = (rows[n] - 1, u64::MAX);
         }
@@ -116,7 +119,8 @@ pub(super) async fn lock_plans(
 /// True if no shard has a row that sorts before the `locked` rows.
 pub(super) async fn is_proven(
     s: &mut Session,
-    (route, plan): (&MergeRoute, &LockPlan),
+    route: &MergeRoute,
+    plan: &LockPlan,
     locked: &MergedRows,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
@@ -125,7 +129,7 @@ pub(super) async fn is_proven(
         Proof::Gaps(gaps) => gaps.lock(s, route, locked, run).await,
         Proof::Probes(text) => {
             for level in [UNCOMMITTED, COMMITTED] {
-                let seen = probe(s, (route, text), level, run).await?;
+                let seen = probe(s, route, text, level, run).await?;
                 if seen.is_none_or(|seen| seen.keys != locked.keys) {
                     return Ok(false);
                 }
@@ -138,10 +142,11 @@ pub(super) async fn is_proven(
 /// True if a row beyond the limit may tie with the last result row.
 pub(super) async fn ends_in_tie(
     s: &mut Session,
-    (route, first): (&MergeRoute, &LockProbe),
+    route: &MergeRoute,
+    first: &LockProbe,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let seen = probe(s, (route, &first.probe_sql()), UNCOMMITTED, run).await?;
+    let seen = probe(s, route, &first.probe_sql(), UNCOMMITTED, run).await?;
     Ok(seen.is_none_or(|seen| {
         seen.next
             .iter()

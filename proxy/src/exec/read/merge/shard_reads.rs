@@ -128,7 +128,7 @@ async fn read(
     let is_victim = lock_waits::was_victim(watch).await;
     match found.and_then(|found| found) {
         Ok(()) => stopped.map(|()| streams),
-        Err(error) => Err(client_error(s, route, (error, stopped), is_victim).await),
+        Err(error) => Err(client_error(s, route, error, stopped, is_victim).await),
     }
 }
 
@@ -136,7 +136,8 @@ async fn read(
 pub(super) async fn client_error(
     s: &mut Session,
     route: &MergeRoute,
-    (error, stopped): (ExecError, Result<(), ExecError>),
+    error: ExecError,
+    stopped: Result<(), ExecError>,
     is_victim: bool,
 ) -> ExecError {
     if is_victim {

@@ -25,12 +25,13 @@ const CANDIDATES_MAX: u64 = 50_000;
 /// rows.
 pub(super) async fn lock_plan(
     s: &mut Session,
-    (route, first): (&MergeRoute, &LockProbe),
+    route: &MergeRoute,
+    first: &LockProbe,
     run: Run<'_>,
 ) -> Result<Option<LockPlan>, ExecError> {
     let Some(table) = first.table.as_deref() else {
         return if route.keys.is_empty() {
-            shard_by_shard(s, (route, first), run).await.map(Some)
+            shard_by_shard(s, route, first, run).await.map(Some)
         } else {
             Ok(None)
         };
@@ -42,10 +43,11 @@ pub(super) async fn lock_plan(
         missing: first.rows as usize,
         skipped: 0,
     };
-    let (mut rows, mut tried) = (first.rows + SPARE_ROWS, HashSet::new());
+    let mut rows = first.rows + SPARE_ROWS;
+    let mut tried = HashSet::new();
     loop {
         // Read uncommitted: the session's own rows are free for it, and rows changed by others are not.
-        let seen = unlocked_probe::with_literals(s, (route, table), rows, run).await?;
+        let seen = unlocked_probe::with_literals(s, route, table, rows, run).await?;
         let Some(seen) = seen.filter(|seen| seen.literals.iter().all(Option::is_some)) else {
             return Ok(None);
         };
@@ -75,7 +77,8 @@ pub(super) async fn lock_plan(
 /// Without ORDER BY any rows qualify, so asks one shard after another for the rows still missing.
 async fn shard_by_shard(
     s: &mut Session,
-    (route, first): (&MergeRoute, &LockProbe),
+    route: &MergeRoute,
+    first: &LockProbe,
     run: Run<'_>,
 ) -> Result<LockPlan, ExecError> {
     let (mut counts, mut missing) = (vec![0; route.shards.len()], first.rows);
@@ -86,7 +89,7 @@ async fn shard_by_shard(
             missing = missing.saturating_sub(*count);
         }
     }
-    Ok(LockPlan::of_first(s, (route, first), &counts, run))
+    Ok(LockPlan::of_first(s, route, first, &counts, run))
 }
 
 /// The rows that a statement has locked so far.

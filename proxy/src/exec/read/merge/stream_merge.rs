@@ -1,10 +1,11 @@
 //! The k-way merge of the shards' row streams.
 
 use crate::exec::backend::row_streams::{ServerConns, Streams};
+use crate::exec::read::abort::Abort;
 use crate::exec::read::output::{BUFFERED_BYTES_MAX, Flushing, Output};
 use crate::exec::read::row_layout::RowLayout;
-use crate::exec::read::row_operator::{Abort, RowOperator};
 use crate::exec::read::value::{ColumnReader, Value, compare};
+use crate::exec::sink::{Row, RowSink};
 use crate::registry::SessionInfo;
 use crate::session::cancellation::cancellable;
 use crate::session::client_io::ClientIo;
@@ -18,6 +19,7 @@ use wire::column::ResultColumn;
 pub(super) struct Merge<'s, C> {
     pub worker: &'s Worker,
     pub info: &'s SessionInfo,
+    pub io: &'s mut ClientIo,
     pub route: &'s MergeRoute,
     pub conns: &'s mut C,
     pub streams: &'s mut Streams,
@@ -46,12 +48,12 @@ pub(super) struct MergedRows {
 
 impl<C: ServerConns> Merge<'_, C> {
     /// Reads the column definitions, which must be the same on all shards.
-    pub(super) async fn open(&mut self, io: &ClientIo) -> Result<Vec<ResultColumn>, Abort> {
+    pub(super) async fn open(&mut self) -> Result<Vec<ResultColumn>, Abort> {
         self.taken.counts = vec![0; self.streams.len()];
         self.taken.next = vec![None; self.streams.len()];
         for n in 0..self.streams.len() {
             let opened = self.streams.open(n, self.conns);
-            cancellable(self.worker, io, self.info, opened).await??;
+            cancellable(self.worker, self.io, self.info, opened).await??;
         }
         let columns = self.streams.get(0).1.columns();
         let mut is_alike = true;
@@ -69,31 +71,32 @@ impl<C: ServerConns> Merge<'_, C> {
         is_alike.then(|| columns.to_vec()).ok_or(Abort::Unsupported)
     }
 
-    /// Passes rows to `parent` until it has enough: in sort order, or without keys shard by shard.
+    /// Passes rows to `sink` until it has enough: in sort order, or without keys shard by shard.
     pub(super) async fn run(
         &mut self,
         layout: &RowLayout<'_>,
-        parent: &mut dyn RowOperator,
-        out: &mut Output<'_, '_>,
+        sink: &dyn RowSink,
+        out: &Output<'_>,
     ) -> Result<(), Abort> {
         let order = layout.order(&self.route.keys)?;
         let mut unread = 0..self.streams.len();
         if !order.is_empty() {
             for n in &mut unread {
-                self.advance(n, layout, &order, parent, out).await?;
+                self.advance(n, layout, &order, sink, out).await?;
             }
         }
-        while !parent.has_enough(out) {
+        while !sink.has_enough() {
             let first = self.smallest(&order);
             if let Some(n) = first {
                 let keys = self.take(n, layout)?;
-                parent.push(out, self.streams.get(n).1.row(), keys)?;
-                out.flush_if_full().await?;
+                let row = Row::new(layout.shape.columns, self.streams.get(n).1.row());
+                sink.push(self.io, row.with_keys(keys));
+                out.after_row(self.io).await?;
             }
             // The row after the last one matters only for ties in a sort order.
-            let is_done = order.is_empty() && parent.has_enough(out);
+            let is_done = order.is_empty() && sink.has_enough();
             match first.or_else(|| unread.next()) {
-                Some(n) if !is_done => self.advance(n, layout, &order, parent, out).await?,
+                Some(n) if !is_done => self.advance(n, layout, &order, sink, out).await?,
                 _ => break,
             }
         }
@@ -113,22 +116,22 @@ impl<C: ServerConns> Merge<'_, C> {
         n: usize,
         layout: &RowLayout<'_>,
         order: &[ColumnReader],
-        parent: &dyn RowOperator,
-        out: &mut Output<'_, '_>,
+        sink: &dyn RowSink,
+        out: &Output<'_>,
     ) -> Result<(), Abort> {
         self.taken.last = n;
         let has_row = match self.streams.try_next_of(n, self.conns).await? {
             Some(has_row) => has_row,
             None => {
-                if out.flushing == Flushing::Early && out.writer.rows > 0 {
-                    out.writer.flush(out.io).await?;
+                if out.flushing == Flushing::Early && out.writer.rows.get() > 0 {
+                    out.writer.flush(self.io).await?;
                 }
                 let next = self.streams.next_of(n, self.conns);
-                cancellable(self.worker, out.io, self.info, next).await??
+                cancellable(self.worker, self.io, self.info, next).await??
             }
         };
         let limit = self.lock_limits.and_then(|limits| limits.get(n));
-        if !has_row && limit == Some(&self.taken.counts[n]) && !parent.has_enough(out) {
+        if !has_row && limit == Some(&self.taken.counts[n]) && !sink.has_enough() {
             return Err(Abort::Unproven);
         }
         let stream = self.streams.get(n).1;

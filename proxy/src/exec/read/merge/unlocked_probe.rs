@@ -7,7 +7,7 @@ use super::tree;
 use crate::exec::Run;
 use crate::exec::backend::row_streams::{ROW_BYTES_MAX, ServerConns, Streams};
 use crate::exec::backend::side_connections::{SideConns, UNCOMMITTED};
-use crate::exec::read::row_operator::Abort;
+use crate::exec::read::abort::Abort;
 use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
@@ -21,7 +21,8 @@ use shard::RowStream;
 /// Probes for the first `rows` of a table, with their key literals.
 pub(super) async fn with_literals(
     s: &mut Session,
-    (route, table): (&MergeRoute, &LockingRead),
+    route: &MergeRoute,
+    table: &LockingRead,
     rows: u64,
     run: Run<'_>,
 ) -> Result<Option<MergedRows>, ExecError> {
@@ -32,13 +33,14 @@ pub(super) async fn with_literals(
         limit: RowLimit::skipping(rows),
         ..route.clone()
     };
-    probe(s, (&wider, &wider.text), UNCOMMITTED, run).await
+    probe(s, &wider, &wider.text, UNCOMMITTED, run).await
 }
 
 /// Returns the rows that `text` selects at an isolation level, or `None` if the probe is inconclusive.
 pub(super) async fn probe(
     s: &mut Session,
-    (route, text): (&MergeRoute, &[u8]),
+    route: &MergeRoute,
+    text: &[u8],
     level: &str,
     run: Run<'_>,
 ) -> Result<Option<MergedRows>, ExecError> {
@@ -48,7 +50,7 @@ pub(super) async fn probe(
     let Ok(Ok(mut conns)) = s.cancellable(leased).await? else {
         return Ok(None);
     };
-    match merged(s, &mut conns, (route, text), run).await {
+    match merged(s, &mut conns, route, text, run).await {
         Ok(taken) => Ok(Some(taken)),
         Err(Abort::Failed(error @ (ExecError::Gone | ExecError::Error(_)))) => Err(error),
         // If the statement itself is at fault, the server reports the error again later.
@@ -59,7 +61,8 @@ pub(super) async fn probe(
 async fn merged(
     s: &mut Session,
     conns: &mut SideConns,
-    (route, text): (&MergeRoute, &[u8]),
+    route: &MergeRoute,
+    text: &[u8],
     run: Run<'_>,
 ) -> Result<MergedRows, Abort> {
     let request = request(s, text, route, run);
@@ -78,17 +81,18 @@ async fn merged(
         Ok::<_, ExecError>(())
     };
     s.cancellable(sent).await??;
-    let mut writer = SinkWriter::new(s, run.with_sink(&DiscardSink));
+    let writer = SinkWriter::new(s, run.with_sink(&DiscardSink));
     let mut merge = Merge {
         worker: &s.worker,
         info: &s.client.info,
+        io: &mut s.io,
         route,
         conns,
         streams: &mut streams,
         lock_limits: Some(&[]),
         taken: MergedRows::default(),
     };
-    let result = tree::run(&mut merge, &mut s.io, &mut writer, run.format(), None).await;
+    let result = tree::run(&mut merge, &writer, run.format(), None).await;
     let taken = merge.taken;
     if !matches!(result, Err(Abort::Failed(_))) {
         for n in 0..streams.len() {

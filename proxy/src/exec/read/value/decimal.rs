@@ -10,7 +10,7 @@ const WORD_DIGITS: usize = 9;
 
 /// An arbitrary-precision decimal number with a scale, which is never negative.
 #[derive(Debug, Clone)]
-pub(in crate::exec) struct Decimal(BigDecimal);
+pub(crate) struct Decimal(BigDecimal);
 
 /// Equal numbers print alike: 1.5 differs from 1.50. [`Decimal::compare`] ignores the scale.
 impl PartialEq for Decimal {

@@ -1,23 +1,8 @@
-//! The interface of the operators that process rows in the proxy: limit, sort and aggregate. Each is the sink
-//! of its child. Unlike the statement's sink, it gets the keys that the child has decoded, and can abort.
+//! Why a merge, or an operator above it, stops before the end of its rows.
 
-use super::output::Output;
-use super::value::Value;
 use crate::session::ExecError;
 use errors::ReadError;
 use wire::Malformed;
-
-/// Receives the rows of a child operator. The root of the tree writes to `out`.
-pub(super) trait RowOperator {
-    /// Adds a row. `keys` are the values that this operator groups or sorts by.
-    fn push(&mut self, out: &mut Output<'_, '_>, row: &[u8], keys: Vec<Value>)
-    -> Result<(), Abort>;
-
-    /// Returns true if further rows cannot change the result.
-    fn has_enough(&self, _out: &Output<'_, '_>) -> bool {
-        false
-    }
-}
 
 /// The reason why an operator stopped.
 pub(super) enum Abort {
