@@ -156,11 +156,13 @@ fn function(client: &ClientState, word: &[u8], is_call: bool, mariadb: bool) -> 
     let quote = |s: String| quote_string(&s, client.settings.mode.no_backslash_escapes);
     match name.as_str() {
         "CURRENT_USER" => Some(quote(format!("{user}@{}", client.user.account().host))),
-        "CURRENT_ROLE" if is_call || mariadb => {
+        "CURRENT_ROLE" if mariadb => {
             Some(current_role(client, mariadb).map_or("NULL".into(), quote))
         }
         _ if !is_call => None,
-        // These forms preserve the functions' types: BIGINT, and INT UNSIGNED.
+        // These forms preserve the functions' types: LONGTEXT, BIGINT, and INT UNSIGNED.
+        "CURRENT_ROLE" => current_role(client, mariadb)
+            .map(|roles| format!("IF(TRUE, {}, REPEAT('', NULL))", quote(roles))),
         "FOUND_ROWS" => Some(format!("COALESCE({}, {BIG})", last.found_rows)),
         "ROW_COUNT" => Some(format!("COALESCE({}, {BIG})", last.row_count)),
         "CONNECTION_ID" => Some(format!("CAST({} AS UNSIGNED)", client.info.id)),
