@@ -13,8 +13,9 @@ area! {
     /// changes are applied to the shards. Triggers would see different changes than on a single server if the
     /// statement updates the sharding key or multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
     /// trigger to correct a row that the temporary table rejects.
-    StagedTrigger { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "This cross-shard write is not supported because {table} has triggers; modify the rows by their keys";
+    StagedTrigger { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This cross-shard write is not supported because {table} has triggers and {why}; modify the rows by \
+         their keys";
 
     /// The statement runs as a staged write on temporary tables, which have no foreign keys. Its changes must
     /// then be applied to the shards in full.

@@ -145,10 +145,13 @@ async fn trigger_may_only_access_rows_on_its_own_shard() {
         ("DROP TABLE log".into(), "trigger logs"),
         ("RENAME TABLE log TO other".into(), "trigger logs"),
         ("ALTER TABLE log RENAME TO other".into(), "trigger logs"),
-        ("UPDATE t SET id = id + 1".into(), "has triggers"),
+        (
+            "UPDATE t SET id = id + 1".into(),
+            "has triggers and logs may fire",
+        ),
         (
             "INSERT INTO t SELECT id, NULL FROM r".into(),
-            "has triggers",
+            "has triggers and one may correct",
         ),
         ("INSERT INTO t SELECT id, 1 FROM log".into(), "has triggers"),
     ] {
@@ -165,6 +168,21 @@ async fn trigger_may_only_access_rows_on_its_own_shard() {
     let logged: Option<u32> = c.query_first("SELECT COUNT(*) FROM log").await.unwrap();
     assert_eq!(logged, Some(6));
     run(&mut c, &["DROP TRIGGER logs", "DROP TABLE log"]).await;
+}
+
+#[tokio::test]
+async fn staged_update_names_the_shard_warning_for_which_it_is_refused() {
+    let (mut c, _db) = database().await;
+    let setup = [
+        "SET sql_mode = ''",
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL, w TINYINT AS (v) STORED) SHARD BY HASH (id)",
+        "INSERT INTO t (id, v) VALUES (1, 1)",
+        "CREATE TRIGGER grows BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = 1000",
+    ];
+    run(&mut c, &setup).await;
+    let (code, text) = error_of(&mut c, "UPDATE t SET v = (SELECT 2) ORDER BY id LIMIT 1").await;
+    assert!(code == 1235 && text.contains("warning 1264"), "{text}");
+    assert_eq!(c.query_first("SELECT v FROM t").await.unwrap(), Some(1));
 }
 
 #[tokio::test]

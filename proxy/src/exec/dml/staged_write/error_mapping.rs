@@ -66,7 +66,8 @@ pub(super) fn refuse_if_trigger(
     };
     if differs {
         let table = table.name.to_string();
-        Err(WriteError::StagedTrigger { table }.into())
+        let why = "one may correct an invalid row".to_string();
+        Err(WriteError::StagedTrigger { table, why }.into())
     } else {
         result
     }

@@ -41,7 +41,8 @@ pub(super) async fn write(
     let table = staging.table.name.to_string();
     if !staging.target.is_transactional {
         // A refusal below could not be rolled back.
-        return Err(WriteError::StagedTrigger { table }.into());
+        let why = "is not an InnoDB table".to_string();
+        return Err(WriteError::StagedTrigger { table, why }.into());
     }
     // Triggers see times in the client's time zone.
     let settings = client_settings(&s.worker, &s.client);
@@ -65,9 +66,10 @@ pub(super) async fn write(
     if info_number(&sum.info, 0) != info_number(&response.ok.info, 0) {
         return Err(WriteError::StagedRowsMissing { table }.into());
     }
-    if sum.diagnostics.count() > 0 {
+    if let Some((_, code, message)) = sum.diagnostics.conditions.first() {
         // The warning may duplicate one from the temporary table, and its row number is wrong.
-        return Err(WriteError::StagedTrigger { table }.into());
+        let why = format!("a shard raised warning {code} ({message})");
+        return Err(WriteError::StagedTrigger { table, why }.into());
     }
     response.ok.affected_rows = sum.affected;
     response.ok.info = with_warnings(&sum.info, response.ok.warnings);

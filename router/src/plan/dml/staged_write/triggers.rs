@@ -20,9 +20,12 @@ impl Planner<'_> {
     ) -> Result<(), WriteError> {
         for table in &staged.targets {
             let mut triggers = table.definition.triggers.iter();
-            if !triggers.all(|t| self.fires_identically(source, staged, table, t)) {
+            if let Some(trigger) =
+                triggers.find(|t| !self.fires_identically(source, staged, table, t))
+            {
                 let table = table.name.to_string();
-                return Err(WriteError::StagedTrigger { table });
+                let why = format!("{} may fire differently", trigger.name);
+                return Err(WriteError::StagedTrigger { table, why });
             }
         }
         Ok(())
