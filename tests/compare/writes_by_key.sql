@@ -37,6 +37,30 @@ error 1292 on mysql: UPDATE t SET n = 9 WHERE name + 0 > 1 ORDER BY id LIMIT 3
 DELETE FROM t USING t, s WHERE s.y = t.id AND s.id = 5
 COMMIT
 SELECT * FROM t ORDER BY id
+-- Values that the row's shard computes
+CREATE TABLE r (id INT NOT NULL PRIMARY KEY, y INT) COMMENT 'shard by reference'
+INSERT INTO r VALUES (1, 10), (2, 20), (3, 30)
+UPDATE t SET v = LENGTH(UUID()) + FLOOR(RAND()) + id ORDER BY id LIMIT 3
+UPDATE t SET n = ROW_COUNT() ORDER BY id DESC LIMIT 4
+UPDATE t SET name = FLOOR(RAND(7) * 1000) ORDER BY id LIMIT 5
+UPDATE t JOIN o ON o.g = t.id SET n = NOW() > '2020-01-01' WHERE o.id = 1 AND o.g < YEAR(NOW())
+SELECT * FROM t ORDER BY id
+UPDATE t SET v = (SELECT y FROM r WHERE r.id = t.id), n = (SELECT MAX(y) FROM r) + (SELECT 1) ORDER BY id LIMIT 4
+UPDATE t x SET name = (SELECT g FROM o WHERE o.id = x.id) ORDER BY id LIMIT 5
+error 1242: UPDATE t SET v = (SELECT y FROM r) ORDER BY id LIMIT 4
+SELECT * FROM t ORDER BY id
+UPDATE t SET v = (SELECT COUNT(*) FROM o WHERE o.g = t.id) ORDER BY id LIMIT 5
+UPDATE t SET n = (SELECT SUM(y) FROM s) ORDER BY id LIMIT 5
+-- Keys from a derived table, and conditions that only resemble that
+UPDATE t SET n = n + 1 WHERE t.id IN (SELECT id FROM (SELECT DISTINCT a.id FROM t a WHERE a.id > 1 ORDER BY id DESC LIMIT 3) x)
+UPDATE t SET n = n + 2 WHERE id NOT IN (SELECT id FROM (SELECT id FROM t ORDER BY id LIMIT 3) x)
+UPDATE t SET n = n + 4 WHERE id IN (SELECT id FROM (SELECT id FROM t ORDER BY id LIMIT 1, 3) x)
+UPDATE t SET n = n + 8 WHERE id IN (SELECT id FROM (SELECT id FROM t ORDER BY id LIMIT 3) x WHERE id > 1)
+UPDATE t SET n = n + 16 WHERE id IN (SELECT id FROM (SELECT v AS id FROM t ORDER BY v DESC LIMIT 3) x)
+UPDATE t SET n = n + 32 WHERE id IN (SELECT t.id FROM (SELECT id FROM t ORDER BY id LIMIT 1) x)
+SELECT * FROM t ORDER BY id
+DELETE FROM t WHERE id IN (SELECT id FROM (SELECT id FROM t ORDER BY n, id LIMIT 2) x)
+SELECT * FROM t ORDER BY id
 -- Keys of several types, and a client in another character set
 CREATE TABLE k (a VARCHAR(9) CHARSET latin1 NOT NULL, b VARBINARY(4) NOT NULL, c DATETIME(3) NOT NULL, d DECIMAL(30, 2) NOT NULL, e BIGINT UNSIGNED NOT NULL, v INT, PRIMARY KEY (a, b, c, d, e)) COMMENT 'shard by hash(e)'
 INSERT INTO k VALUES ('é''', x'00ff', '2026-01-02 03:04:05.678', -1234567890123456789012.01, 18446744073709551615, 1), ('', '', '2026-01-02', 0, 1, 2), ('ü,\\', x'27', '2026-01-02', 1, 2, 3), ('z', x'20', '2026-01-02', 1, 3, 4)

@@ -1,6 +1,7 @@
 //! Communication with shards: requests, leased and pipelined connections, and relaying of responses.
 
 pub(crate) mod bound_statement;
+pub(crate) mod clock;
 pub(crate) mod collation_weights;
 pub(crate) mod cursor;
 pub(crate) mod insert_id;

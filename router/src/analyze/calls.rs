@@ -113,7 +113,7 @@ impl Call {
     }
 
     /// True for RAND with a seed, which yields a sequence that continues from row to row.
-    pub(super) fn is_seeded(&self) -> bool {
+    pub(crate) fn is_seeded(&self) -> bool {
         self.has_arguments && self.name.trim_matches('`').eq_ignore_ascii_case("RAND")
     }
 }

@@ -10,7 +10,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::{Block, BlockId, Body, Query, QueryPosition};
 use crate::analyze::calls::Call;
 use crate::analyze::instance::TableInstanceId;
-use catalog::TableId;
+use catalog::{Placement, TableId};
 use distribution::{Distribution, DistributionCache};
 use errors::Obstacle;
 use joins::ShardedSources;
@@ -72,6 +72,15 @@ impl Analysis<'_> {
         let expressions = self.blocks[id].source_conditions();
         let sources = LocalityChecker::new(self).sources_with(id, &expressions);
         sources.is_some_and(|s| !s.is_replicated())
+    }
+
+    /// True if the subqueries in the SET of an UPDATE need only rows on the shard of the updated row.
+    pub(crate) fn has_colocated_values(&self) -> bool {
+        let values = Vec::from_iter(self.blocks[0].assignments.iter().map(|set| &set.value));
+        !self.any_placement(|placement| matches!(placement, Placement::Single(_)))
+            && LocalityChecker::new(self)
+                .sources_with(0, &values)
+                .is_some()
     }
 
     /// The sharded instances within a token range that are read where they are stored.

@@ -12,6 +12,7 @@ use crate::plan::ddl::steps::shards_of;
 use crate::plan::dml::write_by_key::{WriteByKey, WriteTarget};
 use crate::plan::global_keys::RowValues;
 use crate::plan::locking::subquery_locks::with_shared_subqueries;
+use crate::plan::select::sql_template::SqlTemplate;
 use crate::plan::select::strategy::Strategy;
 use sql::Lexed;
 
@@ -54,6 +55,7 @@ impl WriteByKey {
         shards.dedup();
         let join = self.join.as_ref().and_then(|join| join.route(cx, &shards));
         let query = self.input_query(cx);
+        let head = self.render_locking(&self.head, cx)?;
         (!target_shards.is_empty() && (join.is_some() || query.is_some())).then(|| {
             WriteByKeyRoute {
                 target: self.target.clone(),
@@ -65,20 +67,23 @@ impl WriteByKey {
                     ..join
                 }),
                 query,
-                head: self.head.render(args),
+                head,
                 order: self.order.render(args),
             }
         })
     }
 
-    fn input_query(&self, cx: &RouteContext<'_>) -> Option<FilterText> {
-        let args = &cx.args;
-        let mut sql = self.query.as_ref()?.render(args);
-        let lexed = Lexed::new(&sql.text, args.mode, self.flavor).ok()?;
+    fn render_locking(&self, sql: &SqlTemplate, cx: &RouteContext<'_>) -> Option<FilterText> {
+        let mut sql = sql.render(&cx.args);
+        let lexed = Lexed::new(&sql.text, cx.args.mode, self.flavor).ok()?;
         sql.text = with_shared_subqueries(&sql.text, &lexed.tokens);
-        sql.push(&self.order.render(args));
+        Some(sql)
+    }
+
+    fn input_query(&self, cx: &RouteContext<'_>) -> Option<FilterText> {
+        let mut sql = self.render_locking(self.query.as_ref()?, cx)?;
         match self.limit {
-            Some(limit) => sql.push_str(&format!(" LIMIT {}", args.count(limit)?)),
+            Some(limit) => sql.push_str(&format!(" LIMIT {}", cx.args.count(limit)?)),
             None if cx.session.select_limit.is_some() => {
                 sql.push_str(&format!(" LIMIT {}", i64::MAX))
             }

@@ -2,6 +2,7 @@
 //! session.
 
 use super::bound_statement::statement_key;
+use super::clock::common_time;
 use super::cursor::{close_cursor, note_cursor};
 use super::insert_id;
 use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
@@ -187,7 +188,10 @@ pub(crate) async fn exchange(
     flags: StatementFlags,
     mut options: RelayOptions<'_>,
 ) -> Result<(Outcome, RelayEnd), ExecError> {
-    if let Err(err) = send(s, shard, request, (flags, None)).await? {
+    // The input of a write must see the same time as the write.
+    let shares_clock = flags.clock && flags.locking && !options.sink.is_client();
+    let time = shares_clock.then(|| common_time(s)).flatten();
+    if let Err(err) = send(s, shard, request, (flags, time.as_deref())).await? {
         s.check_after_error(&[shard]).await;
         return Err(ExecError::Server(err));
     }

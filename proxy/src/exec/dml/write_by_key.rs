@@ -9,6 +9,7 @@ use crate::exec::backend::request::Request;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::read::input::{INEXACT_VALUE, InputRows, Inputs, TOO_MANY_ROWS};
 use crate::exec::read::validate;
+use crate::exec::session_state::session_functions;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::{
     Write, WriteResult, add_info, execute_step, info_number, respond,
@@ -173,7 +174,12 @@ fn batch_write(
     run: Run<'_>,
 ) -> Write {
     let request = |own: &[usize]| {
-        let sql = route.statement(own.iter().map(|n| &rows[*n]));
+        let mut sql = route.statement(own.iter().map(|n| &rows[*n]));
+        if run.plan.flags.uses_session_values()
+            && let Ok(lexed) = s.lex(&sql.text)
+        {
+            sql.text = session_functions::replace(s, &sql.text, &lexed.tokens);
+        }
         let Some(bound) = run.bound.filter(|_| !sql.params.is_empty()) else {
             return Request::Query(sql.text.into());
         };

@@ -1,6 +1,7 @@
 //! Atomic cross-shard writes: either all parts succeed or all are rolled back.
 
 use super::{control, key_moves};
+pub(crate) use crate::exec::backend::clock::{common_time, now_text};
 use crate::exec::backend::request::{Request, prepare_each};
 use crate::exec::backend::{insert_id, row_numbers};
 use crate::registry::Kill;
@@ -112,23 +113,6 @@ impl Write {
     pub(crate) fn shards(&self) -> impl Iterator<Item = ShardId> {
         self.parts.iter().map(|(shard, _)| *shard)
     }
-}
-
-/// Returns the current time in the format of `SET timestamp`.
-pub(crate) fn now_text() -> Option<String> {
-    let now = std::time::SystemTime::now()
-        .duration_since(std::time::UNIX_EPOCH)
-        .ok()?;
-    Some(format!("{}.{:06}", now.as_secs(), now.subsec_micros()))
-}
-
-/// Returns one timestamp for all shards and steps of a statement, or `None` if the session has set
-/// `timestamp`, which all shards then have.
-pub(crate) fn common_time(s: &Session) -> Option<String> {
-    let clock = s.client.settings.all.get("timestamp");
-    let clock = clock.and_then(|t| t.parse::<f64>().ok());
-    let time = s.client.statement.time.get_or_init(now_text).clone();
-    time.filter(|_| clock.is_none_or(|t| t <= 0.0))
 }
 
 /// The combined result of all parts of a write.

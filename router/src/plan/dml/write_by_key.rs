@@ -2,11 +2,13 @@
 //! (Vitess's DML with input; docs/decisions/cross-shard-writes.md).
 
 use crate::analyze::Analysis;
-use crate::analyze::block::{AnalyzedExpr, Block, BlockKind, Body};
+use crate::analyze::block::{AnalyzedExpr, Block, BlockKind, Body, OrderItem, QueryId};
 use crate::analyze::condition::source;
 use crate::analyze::dml::{changed_columns, changed_instances, is_multi_table_delete};
-use crate::analyze::instance::{TableInstance, TableInstanceId};
+use crate::analyze::expr_children::is_name;
+use crate::analyze::instance::{Relation, TableInstance, TableInstanceId, primary_key};
 use crate::analyze::semi_join::JoinKeyType;
+use crate::parse::statement_flags::StatementFlags;
 use crate::parse::value_source::ValueSource;
 use crate::plan::dml::staged_write::{CascadeHandling, StagedWrite};
 use crate::plan::global_keys::GlobalKeys;
@@ -18,6 +20,7 @@ use catalog::definition::Column;
 use catalog::{Placement, SameName, ShardId, Table};
 use sql::ident::quote_name;
 use sql::{Flavor, TokenKind};
+use sqlparser::ast::Expr;
 use std::sync::Arc;
 
 /// A planned write by primary key. It has at least one of the inputs `join` and `query`.
@@ -30,7 +33,7 @@ pub(crate) struct WriteByKey {
     pub unsharded_on: Option<ShardId>,
     pub flavor: Flavor,
     pub join: Option<LookupJoin>,
-    /// A SELECT up to its ORDER BY.
+    /// A SELECT up to its LIMIT.
     pub query: Option<SqlTemplate>,
     pub limit: Option<ValueSource>,
     /// The write up to its WHERE.
@@ -51,7 +54,7 @@ pub struct WriteTarget {
 }
 
 impl Planner<'_> {
-    /// Plans a statement that changes one table, with values from each row itself. Unless it `can_stage`,
+    /// Plans a statement that changes one table, with values from each row's shard. Unless it `can_stage`,
     /// which a DELETE with an audit trigger cannot, the plan may lock more than a staged write would.
     pub(super) fn write_by_key(
         self,
@@ -64,25 +67,33 @@ impl Planner<'_> {
             return None;
         };
         let table = instance.table()?;
-        let is_target =
-            |i: &TableInstanceId| a.instances[*i].table().is_some_and(|t| t.id == table.id);
-        let [target] = Vec::from_iter((0..a.instances.len()).filter(is_target))[..] else {
+        let derived = derived_keys(a, table);
+        let finder = derived.and_then(|id| a.block_of(id)).unwrap_or(block);
+        let derived = derived.map(|id| &a.queries[id]);
+        let order_by = derived.map_or(&block.order_by, |query| &query.order_by);
+        let limit = derived.map_or(&block.limit, |query| &query.limit);
+        let uses = a.instances_of(table.id);
+        let (([found], None) | ([_, found], Some(_))) = (&uses[..], derived) else {
             return None;
         };
+        let others = a.instances.iter().filter(|i| i.table().is_none());
         let is_joined = block.instances.len() > 1 || is_multi_table_delete(a);
         let is_ordered = !block.order_by.is_empty() || block.limit.is_some();
         if staged.ignores
             || staged.returning
             || table.placement == Placement::Reference
             || is_joined && (is_ordered || reads_assigned_column(a, block))
-            || !self.can_split_write(a)
-            || !needs_only_own_row(block, target)
+            || derived.is_some() && (is_joined || is_ordered)
+            || others.count() > usize::from(derived.is_some())
+            || !self.can_split_write(a, block)
+            || !self.has_local_values(a, block, uses[0])
+            || !order_by.iter().all(sorts_by_own_row)
             || !self.triggers_allow_write_by_key(table)
         {
             return None;
         }
         let keys = self.input_keys(block, table)?;
-        let qualifier = quote_name(&instance.label) + ".";
+        let qualifier = quote_name(&a.instances[*found].label) + ".";
         let mut items = keys.select_list(&qualifier);
         if block.limit.is_some() && block.order_by.is_empty() {
             items += &use_of_all_columns(table);
@@ -92,14 +103,11 @@ impl Planner<'_> {
             return None;
         }
         let join =
-            LookupJoin::for_write(a, target, &items, keys.columns.len()).filter(|_| !is_ordered);
+            LookupJoin::for_write(a, *found, &items, keys.columns.len()).filter(|_| !is_ordered);
         // FOR UPDATE would lock the other tables of a join exclusively.
         let query =
-            input_query(block, &items).filter(|_| !can_stage || !is_joined && join.is_none());
-        let order = block
-            .order_by
-            .iter()
-            .map(|item| Some(SqlTemplate::default().excerpt(item.tokens?)));
+            input_query(finder, &items).filter(|_| !can_stage || !is_joined && join.is_none());
+        let order = order_clause(order_by)?;
         (join.is_some() || query.is_some()).then_some(WriteByKey {
             target: WriteTarget {
                 keys,
@@ -113,18 +121,18 @@ impl Planner<'_> {
             }),
             flavor: self.ctx.flavor,
             join,
-            query,
-            limit: match &block.limit {
+            query: query.map(|query| query.then(order)),
+            limit: match limit {
                 Some(limit) => Some(source(a.tokens, limit.expr)?),
                 None => None,
             },
             head: write_head(block, instance)?,
-            order: SqlTemplate::order_by(order.collect::<Option<_>>()?),
+            order: order_clause(&block.order_by)?,
         })
     }
 
     /// True if the statement's parts mean the same as statements of their own, and all its reads can lock.
-    fn can_split_write(self, a: &Analysis<'_>) -> bool {
+    fn can_split_write(self, a: &Analysis<'_>, block: &Block<'_>) -> bool {
         let flags = self.flags;
         let is_plain_table = |t: &Arc<Table>| {
             !(t.is_view()
@@ -133,8 +141,13 @@ impl Planner<'_> {
         };
         let has_effects =
             flags.writes_user_variables || flags.sets_last_insert_id || flags.named_locks;
-        let varies =
-            flags.non_deterministic || flags.server_specific || flags.uses_session_values();
+        // SET is evaluated once per row, but an input may evaluate its clauses repeatedly.
+        let set = block.clauses.and_then(|clauses| clauses.set);
+        let mut input = self.tokens.to_vec();
+        input.drain(set.map_or(0..0, |set| set.whole.start as usize..set.whole.end as usize));
+        let input = StatementFlags::of(self.text, &input);
+        let needs_one_server = flags.server_specific || flags.sequences;
+        let varies = needs_one_server || input.non_deterministic || input.uses_session_values();
         !(has_effects || varies || flags.locking || flags.may_block || a.has_unknown_syntax)
             && a.is_exactly_analyzed()
             && sql::parse::verb_at(self.text, self.tokens) == 0
@@ -142,11 +155,27 @@ impl Planner<'_> {
             && self.tokens.iter().all(|t| t.kind != TokenKind::Hint)
             && a.instances
                 .iter()
-                .all(|i| i.table().is_some_and(is_plain_table))
+                .all(|i| i.table().is_none_or(is_plain_table))
             && a.queries.iter().all(|q| matches!(q.body, Body::Block(_)))
-            && a.calls
-                .iter()
-                .all(|c| c.function.is_some() && !c.is_stored && !c.is_full_text())
+            && a.calls.iter().all(|c| {
+                c.function.is_some() && !c.is_stored && !c.is_full_text() && !c.is_seeded()
+            })
+    }
+
+    /// True if a shard can evaluate SET, given only the key of a row of the target.
+    fn has_local_values(
+        self,
+        a: &Analysis<'_>,
+        block: &Block<'_>,
+        target: TableInstanceId,
+    ) -> bool {
+        let is_alone = block.instances.len() == 1;
+        let allows_subqueries =
+            is_alone && !self.flags.non_deterministic && a.has_colocated_values();
+        block.assignments.iter().map(|set| &set.value).all(|e| {
+            (e.queries.is_empty() || allows_subqueries && !e.has_unresolved)
+                && (is_alone || !e.has_unresolved && e.instances.iter().all(|i| *i == target))
+        })
     }
 
     /// The columns that the input must return; `None` if rows may move, or cannot be named by literals.
@@ -196,17 +225,48 @@ fn changes_implicitly(table: &Table, column: &Column) -> bool {
         || set.any(|name| name.is_name(&column.name))
 }
 
-/// True if a shard can evaluate SET and ORDER BY on a row of the target alone.
-fn needs_only_own_row(block: &Block<'_>, target: TableInstanceId) -> bool {
-    let is_own = |e: &AnalyzedExpr<'_>| {
-        e.queries.is_empty()
-            && e.instances.iter().all(|i| *i == target)
-            && (!e.has_unresolved || block.instances.len() == 1)
+/// False for a subquery, and for a constant, which the input could take for a position in its select list.
+fn sorts_by_own_row(item: &OrderItem<'_>) -> bool {
+    item.value.queries.is_empty() && !item.value.columns.is_empty()
+}
+
+fn order_clause(items: &[OrderItem<'_>]) -> Option<SqlTemplate> {
+    let excerpt = |item: &OrderItem<'_>| Some(SqlTemplate::default().excerpt(item.tokens?));
+    Some(SqlTemplate::order_by(
+        items.iter().map(excerpt).collect::<Option<_>>()?,
+    ))
+}
+
+/// The inner query of `WHERE id IN (SELECT id FROM (SELECT id FROM target ...) x)`, which finds exactly the
+/// rows to write. Clients nest it because servers reject LIMIT, and MySQL the target, directly under IN.
+fn derived_keys(a: &Analysis<'_>, table: &Table) -> Option<QueryId> {
+    let key = only(&primary_key(&table.definition)?.columns)?;
+    let is_key = |e: &AnalyzedExpr<'_>| Some(only(&e.columns)?.name.last()?.value.is_name(key));
+    let source_of_keys = |id: QueryId| {
+        let query = &a.queries[id];
+        let block = a.block_of(id)?;
+        let item = only(&block.items).filter(|item| item.alias.is_none())?;
+        let is_plain = is_key(item.value().filter(|value| is_name(value.expr))?)?
+            && (query.outer.is_empty() && !query.has_unresolved && query.ctes.is_empty())
+            && (query.offset.is_none() && query.ast.fetch.is_none())
+            && (block.group_by.is_empty() && block.having.is_empty() && !a.combines_rows(block));
+        is_plain.then_some(&a.instances[*only(&block.instances)?])
     };
-    // In the input, a constant could be taken for a position in the select list.
-    let is_sort_key = |e: &AnalyzedExpr<'_>| is_own(e) && !e.columns.is_empty();
-    block.assignments.iter().all(|set| is_own(&set.value))
-        && block.order_by.iter().all(|item| is_sort_key(&item.value))
+    let condition = only(&a.blocks.first()?.conditions)?;
+    let wrapper = *only(&condition.queries)?;
+    let Relation::Derived { query, .. } = source_of_keys(wrapper)?.relation else {
+        return None;
+    };
+    let is_exact = matches!(condition.expr, Expr::InSubquery { expr, negated: false, .. } if is_name(expr))
+        && is_key(condition)?
+        && a.block_of(wrapper)?.conditions.is_empty()
+        && a.queries[wrapper].expressions().is_empty()
+        && source_of_keys(query?)?.table()?.id == table.id;
+    query.filter(|_| is_exact)
+}
+
+fn only<T>(items: &[T]) -> Option<&T> {
+    items.first().filter(|_| items.len() == 1)
 }
 
 /// True if a value may depend on an earlier assignment, whose effect a multi-table UPDATE may not see.

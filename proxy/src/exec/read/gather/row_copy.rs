@@ -38,7 +38,7 @@ pub(in crate::exec) async fn copy(
         is_dry_run: false,
     };
     let evaluates_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
-    if evaluates_twice && run.plan.flags.clock {
+    if (evaluates_twice || run.plan.flags.locking) && run.plan.flags.clock {
         gather.time = cross_shard_write::common_time(s);
     }
     let worker = s.worker.clone();

@@ -94,19 +94,9 @@ impl LookupJoin {
     ) -> Option<Self> {
         let block = a.blocks.first()?;
         let mut graph = JoinGraph::of(a, block)?;
-        // A read of a single shard sees that shard's time.
-        let reads_clock = |e: &&AnalyzedExpr<'_>| a.properties(e).effects.clock;
         let mut conditions = a.blocks.iter().flat_map(Block::source_conditions);
-        let clocks = a
-            .blocks
-            .iter()
-            .flat_map(Block::expressions)
-            .filter(reads_clock)
-            .count();
         // Any other subquery would be read without locks.
-        if graph.subqueries.len() != a.queries.len()
-            || conditions.any(|c| c.has_unresolved || clocks > 1 && reads_clock(&c))
-        {
+        if graph.subqueries.len() != a.queries.len() || conditions.any(|c| c.has_unresolved) {
             return None;
         }
         let subquery_limits = graph.subqueries.iter().filter_map(|s| s.limit).collect();
