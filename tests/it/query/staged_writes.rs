@@ -449,3 +449,36 @@ async fn temporary_tables_for_long_table_names_do_not_collide() {
     pair.file("long_names").await;
     pair.check(100);
 }
+
+#[tokio::test]
+async fn insert_select_from_another_shard_writes_atomic_batches() {
+    let (mut c, _db) = database().await;
+    let setup = [
+        "CREATE TABLE src (id INT PRIMARY KEY) SHARD BY SINGLE ON s1",
+        "CREATE TABLE dst (id INT AUTO_INCREMENT PRIMARY KEY, n SMALLINT) SHARD BY SINGLE ON s2",
+        &format!(
+            "INSERT INTO src VALUES {}",
+            Vec::from_iter((1..=20_000).map(|n| format!("({n})"))).join(",")
+        ),
+        "BEGIN",
+        "INSERT INTO dst (n) SELECT id FROM src",
+    ];
+    run(&mut c, &setup).await;
+    assert_eq!(c.info(), "Records: 20000  Duplicates: 0  Warnings: 0");
+    assert_eq!(c.last_insert_id(), Some(1));
+    // The first batch fails while the query still returns rows.
+    let duplicates = "INSERT INTO dst SELECT id, 0 FROM src";
+    assert_eq!(error_of(&mut c, duplicates).await.0, 1062);
+    // The second batch raises a warning, so the statement starts again as a gather.
+    run(
+        &mut c,
+        &["INSERT IGNORE INTO dst (n) SELECT IF(id = 15000, 99999, 0) FROM src"],
+    )
+    .await;
+    assert_eq!(c.get_warnings(), 1);
+    assert!(c.last_insert_id() > Some(30_000), "no batch was written");
+    run(&mut c, &["COMMIT"]).await;
+    let too_large = "INSERT INTO dst (n) SELECT id * 2 FROM src";
+    assert_eq!(error_of(&mut c, too_large).await.0, 1264);
+    assert_eq!(numbers(&mut c, "SELECT COUNT(*) FROM dst").await, [40_000]);
+}

@@ -6,6 +6,7 @@
 //! then written to its shard by primary key, or inserted there.
 
 mod error_mapping;
+mod input_stream;
 mod insert;
 mod insert_select;
 mod key_changes;

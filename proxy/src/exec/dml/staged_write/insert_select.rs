@@ -1,9 +1,11 @@
 //! INSERT ... SELECT with an input: a read operator streams the query's rows into the staging table, where a
-//! server converts them and adds defaults. Writing begins after the last row, so the query may read the
-//! target.
+//! server converts them and adds defaults. If the query reads one shard that is not written, each batch is
+//! written as it arrives. Otherwise writing begins after the last row.
 //!
-//! Errors and warnings name rows and depend on the statement, so the operator declines on any of them.
+//! Errors and warnings name rows and depend on the statement, so the operator declines on any of them, after
+//! rolling back the batches that it has written.
 
+use super::input_stream::{BEFORE_BATCHES, InputStream};
 use super::response::WriteResponse;
 use super::{
     SAVEPOINT, check_read_only, finish_returning, insert, prepare_targets, respond, run_statement,
@@ -20,15 +22,17 @@ use crate::exec::read::internal_query;
 use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
-use crate::exec::transaction::key_moves;
-use crate::session::{ExecError, Session};
+use crate::exec::transaction::{control, key_moves};
+use crate::session::{ExecError, Outcome, Session};
 use catalog::definition::Column;
+use catalog::{Placement, ShardId};
 use errors::TransactionError;
 use router::bind::args::time_zone::SessionZone;
 use router::bind::insert_select::InsertSelectRoute;
 use router::bind::node::Node;
 use router::bind::staged_write::StageRoute;
 use router::plan::dml::staged_write::{StagedEffect, StagingTable};
+use router::plan::global_keys::GlobalKeys;
 use router::{Operator, QueryPlan};
 use wire::column::{ResultColumn, column_type as t};
 use wire::reply::OkPacket;
@@ -76,17 +80,58 @@ async fn write(
     check_read_only(s, stage).await?;
     let mut gather = GatherConn::open(s, stage.gather.gather_shard, run.plan.flags).await?;
     let staging = create_staging(s, &mut gather, stage, run).await?;
-    let mut response = match load(s, &mut gather, route, &staging, run, tree).await {
-        Ok(response) => response,
-        Err(why) => {
-            gather.close(&s.worker).await;
-            return Err(why);
+    let mut stream = None;
+    let mut response = WriteResponse::default();
+    let mut has_written = false;
+    let is_pending = |stream: &InputStream| stream.rows.end().is_none();
+    let batches = async {
+        loop {
+            let mut batch = load(s, &mut gather, route, &staging, &mut stream, run, &tree).await?;
+            key_moves::check(s)?;
+            gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+            has_written = true;
+            insert::write(s, &mut gather, &staging, (added, run), &mut batch).await?;
+            response.append(batch);
+            if !stream.as_ref().is_some_and(is_pending) {
+                return Ok::<_, NoResult>(());
+            }
+            gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+            gather.conn()?.run(&staging.clear()).await?;
         }
     };
-    key_moves::check(s)?;
-    gather.conn()?.plan_session(&copy_settings(&s.worker), None);
-    insert::write(s, &mut gather, &staging, (added, run), &mut response).await?;
-    Ok(finish_returning(s, gather, (stage, &[staging]), run, response).await?)
+    let Err(mut why) = batches.await else {
+        return Ok(finish_returning(s, gather, (stage, &[staging]), run, response).await?);
+    };
+    if let Some(mut stream) = stream.filter(is_pending)
+        && s.branches.in_transaction()
+        && let Err(error) = stream.read(s, None).await
+        && (matches!(why, NoResult::Declined(_)) || !s.branches.in_transaction())
+    {
+        why = input_error(error);
+    }
+    if !has_written {
+        gather.close(&s.worker).await;
+    } else if !matches!(why, NoResult::Failed(_)) {
+        control::rollback_to_savepoint(s, BEFORE_BATCHES).await?;
+    }
+    Err(why)
+}
+
+/// True if batches need no connection to `source`, and a rollback undoes all their effects.
+fn can_write_while_reading(source: ShardId, staging: &StagingTable, run: Run<'_>) -> bool {
+    let table = &staging.table;
+    let is_elsewhere = match &table.placement {
+        Placement::Single(shard) => *shard != source,
+        _ => table
+            .sharding()
+            .is_some_and(|s| !s.shards().contains(&source)),
+    };
+    is_elsewhere
+        && staging.target.is_transactional
+        && table.definition.triggers.is_empty()
+        && matches!(GlobalKeys::of(run.catalog, table), Ok(None))
+        && !(run.plan.flags.sets_last_insert_id || run.plan.flags.writes_user_variables)
+        && matches!(&run.plan.statement, sql::Statement::Insert(Some(insert)) if !insert.returning)
 }
 
 /// Creates the staging table, and has a server check the whole statement by running it on empty tables.
@@ -128,14 +173,15 @@ async fn create_staging(
     Ok(staging)
 }
 
-/// Fills the staging table, and returns the response that a server would have given for that.
+/// Stages all rows, or the next batch of a `stream`. Returns the response that a server would have given.
 async fn load(
     s: &mut Session,
     gather: &mut GatherConn,
     route: &InsertSelectRoute,
     staging: &StagingTable,
+    stream: &mut Option<InputStream>,
     run: Run<'_>,
-    tree: Tree<'_>,
+    tree: &Tree<'_>,
 ) -> Result<WriteResponse, NoResult> {
     let conn = gather.conn()?;
     conn.plan_session(&client_settings(&s.worker, &s.client), None);
@@ -156,7 +202,16 @@ async fn load(
     let steps = s.client.statement.steps.clone();
     let mut sink = TableSink::new(vec![conn], &staging.table.name, &names, &steps);
     sink.conversion = Some(&conversion);
-    let read = read_input(s, route, run.with_sink(&sink), tree).await;
+    let mut read = match stream {
+        None => read_input(s, route, staging, stream, run.with_sink(&sink), tree).await,
+        Some(_) => Ok(Outcome::default()),
+    };
+    if let Some(stream) = stream {
+        read = stream.read(s, Some(&sink)).await.map_err(input_error);
+        if read.is_ok() && !accepts(stream.rows.columns()) {
+            read = Err(INEXACT);
+        }
+    }
     let stored: Result<(), ExecError> = sink.finish(Ok(())).await;
     if !s.branches.in_transaction() && !matches!(read, Err(NoResult::Failed(_))) {
         // Another shard has rolled the transaction back, so the statement must not be tried again.
@@ -177,12 +232,14 @@ async fn load(
     })
 }
 
-/// Runs the query, if its rows can be streamed from the shards.
+/// Runs the query or opens it as a `stream`, unless it needs temporary tables.
 async fn read_input(
     s: &mut Session,
     route: &InsertSelectRoute,
+    staging: &StagingTable,
+    stream: &mut Option<InputStream>,
     run: Run<'_>,
-    tree: Tree<'_>,
+    tree: &Tree<'_>,
 ) -> Attempt {
     let mut variables = vec![("sql_select_limit".into(), "DEFAULT".into())];
     if !s.client.settings.sends_utf8() {
@@ -191,8 +248,16 @@ async fn read_input(
     if let Some(time) = common_time(s).filter(|_| run.plan.flags.clock) {
         variables.push(("timestamp".into(), time));
     }
+    let can_stream = |shard| can_write_while_reading(shard, staging, run);
     let execute = async |s: &mut Session, plan: &QueryPlan, run: Run<'_>| {
         let operator = plan.route_without_rows(&run.route_context(s))?;
+        if let Operator::One(shard) = operator
+            && s.client.statement.temporary_shard.is_none()
+            && can_stream(shard)
+        {
+            *stream = Some(InputStream::open(s, shard, run).await?);
+            return Ok(Outcome::default());
+        }
         if !matches!(operator, Operator::One(_) | Operator::Any)
             && !operator.properties().only_streams
         {
@@ -201,7 +266,7 @@ async fn read_input(
         let child = Tree {
             plan,
             gathered: None,
-            ..tree
+            ..*tree
         };
         Ok((tree.run_operator)(s, &operator, run, child)
             .await?

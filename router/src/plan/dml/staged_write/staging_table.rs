@@ -124,6 +124,11 @@ impl StagingTable {
         format!("FROM {table} WHERE {row} > {}", self.copied)
     }
 
+    /// A statement that deletes the new rows.
+    pub fn clear(&self) -> String {
+        format!("DELETE {}", self.new_rows_source())
+    }
+
     /// A query for the new rows, in insertion order.
     pub fn new_rows(&self) -> String {
         let columns = TransferEncoding::of(&self.table).select_list("", &self.target.columns);
