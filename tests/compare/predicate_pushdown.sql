@@ -149,7 +149,7 @@ SET max_sort_length = DEFAULT
 refused on postgres: CREATE TABLE p (id INT PRIMARY KEY, n INT) COMMENT 'shard by hash(id)' PARTITION BY RANGE (id) (PARTITION low VALUES LESS THAN (4), PARTITION mid VALUES LESS THAN (7), PARTITION high VALUES LESS THAN MAXVALUE)
 skipped on postgres: INSERT INTO p VALUES (1, 8), (2, 7), (3, 6), (4, 5), (5, 4), (6, 3), (7, 2), (8, 1)
 skipped on postgres: SELECT id, n FROM p PARTITION (low) WHERE id = 2
-skipped on postgres: SELECT id, n FROM p PARTITION (mid, high) ORDER BY id
+refused on gather: skipped on postgres: SELECT id, n FROM p PARTITION (mid, high) ORDER BY id
 skipped on postgres: SELECT * FROM p ORDER BY id
 -- A full-text search keeps its own index.
 refused on postgres: CREATE TABLE f (id INT PRIMARY KEY, n INT, body TEXT, FULLTEXT (body)) COMMENT 'shard by hash(id)'

@@ -41,7 +41,7 @@ SELECT t.id FROM t LEFT JOIN u ON u.t_id = t.id WHERE !(u.id IS NOT NULL) ORDER 
 SELECT t.id, u.id FROM t JOIN u ON u.t_id = t.id WHERE t.s LIKE BINARY 'a%' ORDER BY 1, 2 FOR UPDATE /* any plan */
 SELECT t.id, u.id FROM t JOIN u ON u.t_id = t.id WHERE !t.n ORDER BY t.id LIMIT 2 /* any plan */
 CREATE VIEW v AS SELECT id, NOT n AS flag FROM t WHERE NOT EXISTS (SELECT 1 FROM u WHERE u.id = t.id AND u.t_id > 6)
-differs on postgres: SELECT id, flag + 0 FROM v WHERE id IN (1, 3, 8) ORDER BY id
+differs on postgres, mariadb+gather: SELECT id, flag + 0 FROM v WHERE id IN (1, 3, 8) ORDER BY id
 UPDATE t SET n = !n WHERE s LIKE BINARY 'a%' ORDER BY BINARY s LIMIT 2
 DELETE FROM t WHERE !id = 1 OR BINARY s = 'B'
 SELECT * FROM t ORDER BY id

@@ -56,10 +56,10 @@ SET sql_select_limit = DEFAULT
 SET sql_mode = ''
 UPDATE t SET name = CONCAT(id, 'far too long a name') ORDER BY k, id LIMIT 2
 SHOW WARNINGS
-UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
+refused on gather: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 refused: UPDATE t JOIN o ON o.g = t.k SET t.v = NULLIF(o.w, 30)
 SET sql_mode = DEFAULT
-UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
+refused on gather: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 refused: UPDATE t JOIN o ON o.g = t.k SET t.v = NULLIF(o.w, 30)
 refused: UPDATE t SET k = k + 10 WHERE id = 1
 refused: UPDATE IGNORE t SET v = 1 ORDER BY k, id LIMIT 2

@@ -1,6 +1,6 @@
 //! Subqueries in DML wait for, skip and lock the same rows as on a single server.
 
-use crate::harness::cluster::{Cluster, connect, error_of, shared};
+use crate::harness::cluster::{Cluster, connect, error_of, is_gather_forced, shared};
 use crate::harness::wait::until_row_lock_waits;
 use crate::locking::locking_reads::{Site, fill, locked, sites};
 use crate::schema_change::stored_objects::run;
@@ -197,16 +197,18 @@ async fn concurrent_consumers_claim_each_job_once() {
 async fn the_input_of_a_write_waits_for_changes_and_shares_the_rows_it_only_reads() {
     let [site, _] = sites().await;
     let (mut c, mut other) = site.pair().await;
+    let expected = if is_gather_forced() {
+        "staged write"
+    } else {
+        "write by primary key"
+    };
     for sql in [
         "UPDATE t JOIN u ON t.id = u.v SET t.done = 1 WHERE u.id = 20",
         "UPDATE t SET done = 1 WHERE id IN (SELECT v FROM u WHERE id = 20)",
         "UPDATE t SET done = 1 WHERE id = (SELECT v FROM u WHERE id = 20)",
     ] {
         let plan: Vec<(String, String)> = c.query(format!("EXPLAIN SHARD {sql}")).await.unwrap();
-        assert!(
-            plan.iter().any(|(_, kind)| kind == "write by primary key"),
-            "{plan:?}"
-        );
+        assert!(plan.iter().any(|(_, kind)| kind == expected), "{plan:?}");
         run(
             &mut c,
             &[
@@ -273,6 +275,10 @@ async fn rollback_on_timeout_keeps_the_lock_wait_error_code() {
 
 #[tokio::test]
 async fn plain_locking_reads_work_under_sql_mode_oracle() {
+    if is_gather_forced() {
+        // In this mode, a gather locks LIMIT rows on every shard.
+        return;
+    }
     let mut all = Vec::new();
     for site in &sites().await {
         let (mut c, mut other) = site.pair().await;

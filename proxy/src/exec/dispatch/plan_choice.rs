@@ -33,11 +33,11 @@ pub(crate) async fn choose(
     if s.client.plan_mode == PlanMode::Gather {
         choice.declined.insert(Strategy::InsertSelect);
     }
-    if stale_types::may_affect(run) {
+    // A gather may lock more rows than it returns, which other sessions would then skip.
+    let skips_locked = f.flags.skips_locked && f.access == Access::LockingRead;
+    let must_gather = s.client.plan_mode == PlanMode::Gather && f.can_gather() && !skips_locked;
+    if must_gather || stale_types::may_affect(run) {
         choice.declined = choice.declined.union(Strategies::ALL_BUT_GATHER);
-    }
-    if s.client.plan_mode == PlanMode::Gather && f.can_gather() {
-        choice.declined.insert(Strategy::WriteByKey);
     }
     let Some(plan) = f.cross_shard.as_ref().filter(|_| f.access == Access::Read) else {
         return Ok(choice);
