@@ -38,8 +38,6 @@ pub struct Batch {
     width: usize,
     /// Condition to emit per row instead of a value list; the conditions are joined with OR.
     row: Option<String>,
-    /// See [`Self::assigning`].
-    assigned: Vec<String>,
     /// See [`Self::with_one_row_as`].
     for_one_row: Option<String>,
     rows: usize,
@@ -76,7 +74,6 @@ impl Batch {
             tail,
             width,
             row: None,
-            assigned: Vec::new(),
             for_one_row: None,
             rows: 0,
             rows_max: (PARAMS_MAX / width.max(1)).max(1),
@@ -101,13 +98,6 @@ impl Batch {
     /// Uses `statement`, with the same parameters, when the batch has exactly one row.
     pub fn with_one_row_as(mut self, statement: Option<String>) -> Self {
         self.for_one_row = statement;
-        self
-    }
-
-    /// Assigns the first values to these quoted columns, before the condition. Limits the batch to one row.
-    pub fn assigning(mut self, columns: &[String]) -> Self {
-        self.assigned = columns.to_vec();
-        self.rows_max = 1;
         self
     }
 
@@ -181,7 +171,7 @@ impl Batch {
 
     /// Renders the rows as SQL with placeholders.
     fn rows_text(&self) -> String {
-        if let Some(condition) = self.row.as_ref().filter(|_| self.assigned.is_empty()) {
+        if let Some(condition) = &self.row {
             return vec![&**condition; self.rows].join(" OR ");
         }
         if self.width == 0 {
@@ -190,11 +180,6 @@ impl Batch {
         let mut values = vec!["?"; self.values];
         for (n, sql) in &self.expressions {
             values[*n] = sql;
-        }
-        if let Some(condition) = &self.row {
-            let pairs = self.assigned.iter().zip(values);
-            let sets = Vec::from_iter(pairs.map(|(column, value)| format!("{column} = {value}")));
-            return format!("{} WHERE {condition}", sets.join(", "));
         }
         let rows = values.chunks(self.width);
         Vec::from_iter(rows.map(|row| format!("({})", row.join(",")))).join(",")

@@ -1,4 +1,4 @@
--- Cross-shard UPDATE of tables with triggers.
+-- Cross-shard UPDATE of tables with triggers runs by primary key, and is refused if it must be staged.
 -- mark: skipped on postgres
 -- reads: cross-shard
 CREATE TABLE t (k INT NOT NULL, id INT NOT NULL, v INT NOT NULL, name VARCHAR(9), runs INT NOT NULL DEFAULT 0, at TIMESTAMP NULL, touched TIMESTAMP NULL ON UPDATE CURRENT_TIMESTAMP, twice INT AS (v * 2) VIRTUAL, PRIMARY KEY (k, id), UNIQUE KEY (k, name)) COMMENT 'shard by hash(k)'
@@ -23,11 +23,11 @@ UPDATE t SET v = 0 WHERE v < 0 ORDER BY k LIMIT 2
 UPDATE t SET at = '2026-03-04 05:06:07', v = v + 1 ORDER BY -id, k LIMIT 4
 -- Each row is updated once, however many rows it joins with
 UPDATE t JOIN o ON o.g = t.k SET t.v = t.v + 10
-UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
+refused: UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
 UPDATE o, t AS `x y` SET `x y`.v = `x y`.v + 1, at = NOW() WHERE o.g = `x y`.k AND w = 10
 UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
 UPDATE t SET v = 101, k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
-UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
+refused: UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
 -- Other keys are updated in place
 UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
 error 1062: UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
@@ -46,9 +46,7 @@ BEGIN
 UPDATE t SET v = 6 ORDER BY k, id LIMIT 1
 error 1644: same code: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
 error 1644: same code: UPDATE t SET v = IF(k = 1, 0, 2000) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
--- A staged UPDATE stops at the first rejected row
-error 1644: UPDATE t SET v = IF(k = 1, 0, (SELECT MAX(w) * 40 FROM o)) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
-error 1644: UPDATE t SET v = IF(k = 1, 0, (SELECT MAX(w) * 40 FROM o)) WHERE name IS NOT NULL ORDER BY k, id LIMIT 9
+refused: UPDATE t SET v = IF(k = 1, 0, (SELECT MAX(w) * 40 FROM o)) WHERE name IS NOT NULL ORDER BY k = 1 DESC, k DESC, id LIMIT 9
 COMMIT
 SET sql_select_limit = 1
 UPDATE t SET v = v + 1 ORDER BY k, id LIMIT 5
@@ -56,11 +54,9 @@ SET sql_select_limit = DEFAULT
 SET sql_mode = ''
 UPDATE t SET name = CONCAT(id, 'far too long a name') ORDER BY k, id LIMIT 2
 SHOW WARNINGS
-refused on gather: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
-refused: UPDATE t JOIN o ON o.g = t.k SET t.v = NULLIF(o.w, 30)
+UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 SET sql_mode = DEFAULT
-refused on gather: UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
-refused: UPDATE t JOIN o ON o.g = t.k SET t.v = NULLIF(o.w, 30)
+UPDATE t SET v = NULL ORDER BY k, id LIMIT 2
 refused: UPDATE t SET k = k + 10 WHERE id = 1
 refused: UPDATE IGNORE t SET v = 1 ORDER BY k, id LIMIT 2
 refused: UPDATE t JOIN o ON o.g = t.k SET t.v = 1, o.w = 1
@@ -71,7 +67,7 @@ SELECT * FROM log ORDER BY k, n
 -- An unsharded table, and a table with triggers for other events
 CREATE TRIGGER keeps BEFORE UPDATE ON s FOR EACH ROW SET NEW.was = OLD.y
 UPDATE s JOIN o ON o.id = s.id SET y = y + 1
-UPDATE s JOIN o ON o.id = s.id SET y = g
+refused: UPDATE s JOIN o ON o.id = s.id SET y = g
 CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'
 UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id

@@ -11,8 +11,9 @@ area! {
 
     /// The statement runs as a staged write: first on temporary tables, which have no triggers, and then its
     /// changes are applied to the shards. Triggers would see different changes than on a single server if the
-    /// statement updates the sharding key or multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
-    /// trigger to correct a row that the temporary table rejects.
+    /// statement is an UPDATE, changes multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
+    /// trigger to correct a row that the temporary table rejects. Read the keys and new values with SELECT
+    /// ... FOR UPDATE, and write the rows in the same transaction.
     StagedTrigger { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This cross-shard write is not supported because {table} has triggers and {why}; modify the rows by \
          their keys";

@@ -3,7 +3,7 @@
 
 use crate::temp_table::Definition;
 use crate::temp_table::UnsupportedDefinition;
-use router::plan::dml::staged_write::{ROW_COLUMN, StagingDefinition, UPDATE_ORDER_COLUMN};
+use router::plan::dml::staged_write::{ROW_COLUMN, StagingDefinition};
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
@@ -13,8 +13,6 @@ use std::ops::Range;
 pub enum StagingMode {
     /// Existing rows are updated or deleted. Keys are retained to detect duplicates.
     Update,
-    /// Like `Update`, with an extra column that records the order in which rows are updated.
-    UpdateRowByRow,
     /// New rows are inserted. Keys are omitted, because duplicates are detected on the destination shards.
     /// The AUTO_INCREMENT column is nullable.
     Insert,
@@ -72,7 +70,15 @@ pub fn staging_table(
             parts.push(d.slice(item.clone()));
         }
     }
-    parts.extend(helper_columns(change));
+    let row = quote_name(ROW_COLUMN);
+    parts.push(format!(
+        "{row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"
+    ));
+    parts.push(match change {
+        // The server may require a primary key, and the table's own is omitted.
+        StagingMode::Insert => format!("PRIMARY KEY ({row})"),
+        StagingMode::Update => format!("UNIQUE KEY {row} ({row})"),
+    });
     out.create = format!(
         "CREATE TEMPORARY TABLE {}.{} ({}) ENGINE=InnoDB{}",
         quote_name(database),
@@ -81,25 +87,6 @@ pub fn staging_table(
         d.options(end)?
     );
     Ok(out)
-}
-
-/// Returns the definitions of the invisible columns that a staging table adds, and of their key.
-fn helper_columns(change: StagingMode) -> Vec<String> {
-    let row = quote_name(ROW_COLUMN);
-    let order = quote_name(UPDATE_ORDER_COLUMN);
-    let mut parts = Vec::new();
-    if change == StagingMode::UpdateRowByRow {
-        parts.push(format!("{order} BIGINT UNSIGNED INVISIBLE"));
-    }
-    parts.push(format!(
-        "{row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"
-    ));
-    parts.push(match change {
-        // The server may require a primary key, and the table's own is omitted.
-        StagingMode::Insert => format!("PRIMARY KEY ({row})"),
-        StagingMode::Update | StagingMode::UpdateRowByRow => format!("UNIQUE KEY {row} ({row})"),
-    });
-    parts
 }
 
 /// Returns a column definition without AUTO_INCREMENT, and records the column in `out`.

@@ -35,13 +35,14 @@ async fn mysql_agrees_on_views_subqueries_and_triggers() {
         "INSERT INTO r VALUES (1, 100), (2, 200)",
         "INSERT INTO t VALUES (2, 1), (3, 2) AS new (a, b) \
          ON DUPLICATE KEY UPDATE v = a + (SELECT x FROM r WHERE r.id = b)",
+        "WITH c AS (SELECT MAX(id) AS id FROM o) UPDATE t JOIN c ON t.id > c.id SET t.v = t.v + 1",
         "CREATE TRIGGER adds BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = NEW.v + 1000",
-        "WITH c AS (SELECT MAX(id) AS id FROM o) UPDATE t JOIN c ON t.id > c.id SET t.v = t.v",
+        "UPDATE t SET v = v ORDER BY id DESC LIMIT 1",
     ];
     for sql in changes {
         let done = c.query_drop(sql).await;
         done.unwrap_or_else(|e| panic!("{sql}: {e}"));
     }
     let stored = c.query::<u32, _>("SELECT v FROM t ORDER BY id").await;
-    assert_eq!(stored.unwrap(), [12, 102, 203, 20, 1009]);
+    assert_eq!(stored.unwrap(), [12, 102, 203, 20, 1010]);
 }

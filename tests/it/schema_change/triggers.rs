@@ -171,18 +171,20 @@ async fn trigger_may_only_access_rows_on_its_own_shard() {
 }
 
 #[tokio::test]
-async fn staged_update_names_the_shard_warning_for_which_it_is_refused() {
+async fn update_is_refused_only_if_it_must_be_staged() {
     let (mut c, _db) = database().await;
     let setup = [
-        "SET sql_mode = ''",
-        "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL, w TINYINT AS (v) STORED) SHARD BY HASH (id)",
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE o (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
         "INSERT INTO t (id, v) VALUES (1, 1)",
         "CREATE TRIGGER grows BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = 1000",
     ];
     run(&mut c, &setup).await;
-    let (code, text) = error_of(&mut c, "UPDATE t SET v = (SELECT 2) ORDER BY id LIMIT 1").await;
-    assert!(code == 1235 && text.contains("warning 1264"), "{text}");
+    let (code, text) = error_of(&mut c, "UPDATE t SET v = (SELECT COUNT(*) FROM o)").await;
+    assert!(code == 1235 && text.contains("has triggers"), "{text}");
     assert_eq!(c.query_first("SELECT v FROM t").await.unwrap(), Some(1));
+    run(&mut c, &["UPDATE t SET v = 2 ORDER BY id LIMIT 1"]).await;
+    assert_eq!(c.query_first("SELECT v FROM t").await.unwrap(), Some(1000));
 }
 
 #[tokio::test]

@@ -12,7 +12,6 @@ mod insert_select;
 mod key_changes;
 mod response;
 mod returning;
-mod row_by_row;
 mod row_routing;
 mod update_delete;
 mod writer;
@@ -28,7 +27,6 @@ use crate::exec::read::gather::source::run_steps;
 use crate::exec::read::gather::temp_tables::create_target;
 use crate::exec::read::gather::{request, row_copy};
 use crate::exec::transaction::atomic_statement::run_atomically;
-use crate::exec::transaction::cross_shard_write::common_time;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{Diagnostics, with_warnings};
 use crate::session::outcome::Path;
@@ -37,7 +35,7 @@ use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{TransactionError, WriteError};
 use router::bind::staged_write::StageRoute;
-use router::plan::dml::staged_write::{StagedEffect, StagedWrite, StagingDefinition, StagingTable};
+use router::plan::dml::staged_write::{StagedEffect, StagingDefinition, StagingTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
@@ -117,7 +115,7 @@ async fn run_once(
     let result = if run.plan.flags.loads {
         load_data(s, &mut gather, run).await
     } else {
-        run_statement(s, &mut gather, &route.staged, run).await
+        run_statement(s, &mut gather, run).await
     };
     let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(&route.staged, result)?;
     if route.staged.upsert.is_some() {
@@ -141,10 +139,6 @@ async fn run_once(
     let settings = copy_settings(&s.worker);
     gather.conn()?.plan_session(&settings, None);
     for staging in &changing {
-        if let Some(plan) = &route.staged.row_by_row {
-            row_by_row::write(s, &mut gather, staging, plan, run, &mut response).await?;
-            continue;
-        }
         match &route.staged.effect {
             StagedEffect::Changed => {
                 let written =
@@ -317,15 +311,9 @@ async fn load_data(
 async fn run_statement(
     s: &mut Session,
     gather: &mut GatherConn,
-    staged: &StagedWrite,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    let mut request = request::build(s, gather, run).await?;
-    if staged.row_by_row.is_some() {
-        request = row_by_row::request(s, &request, run)?;
-        // The triggers on the shards will see the same time.
-        gather.set_time(common_time(s));
-    }
+    let request = request::build(s, gather, run).await?;
     let (_, login) = gather.pool_and_login()?;
     let conn = gather.conn_for(&s.client)?;
     if run.plan.flags.last_insert_id {

@@ -5,7 +5,6 @@ mod apply_order;
 mod delete_returning;
 mod foreign_key_actions;
 mod key_tracking;
-mod per_row_update;
 mod reference_search;
 mod row_statement;
 mod staging_table;
@@ -15,7 +14,6 @@ mod upsert;
 pub use apply_order::{CascadeHandling, ChangeOrder};
 pub use delete_returning::without_condition;
 pub use key_tracking::{KeyTracking, TrackedChange};
-pub use per_row_update::{RowByRow, UPDATE_ORDER_COLUMN};
 pub(in crate::plan) use reference_search::searched_write_refusal;
 pub use row_statement::RowStatement;
 pub use staging_table::{ROW_COLUMN, StagingDefinition, StagingTable};
@@ -64,8 +62,6 @@ pub struct StagedWrite {
     pub order: ChangeOrder,
     /// Set for an INSERT that updates existing rows as well as adding new ones.
     pub upsert: Option<Upsert>,
-    /// Set for an UPDATE of a table with triggers.
-    pub row_by_row: Option<RowByRow>,
 }
 
 /// How a staged write changes the rows of a target.
@@ -230,7 +226,6 @@ impl Planner<'_> {
         let mut targets = self.targets(analysis);
         let staged = StagedWrite {
             order: self.change_order(analysis, &mut targets),
-            row_by_row: analysis.and_then(RowByRow::of),
             targets,
             upsert: None,
             effect: StagedEffect::Changed,
@@ -367,7 +362,6 @@ impl Planner<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: None,
-            row_by_row: None,
         };
         let keyed = analysis.map_or_else(Vec::new, crate::plan::routing::query_planner::keyed);
         let why = staging_reason(insert);
@@ -432,7 +426,6 @@ impl Planner<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: None,
-            row_by_row: None,
         };
         let why = "its rows go to multiple shards".to_string();
         let cross_shard = self.staged(computed, Vec::new(), None, why, staged)?;

@@ -55,7 +55,7 @@ pub struct WriteTarget {
 
 impl Planner<'_> {
     /// Plans a statement that changes one table, with values from each row's shard. Unless it `can_stage`,
-    /// which a DELETE with an audit trigger cannot, the plan may lock more than a staged write would.
+    /// which triggers often rule out, the plan may lock more than a staged write would.
     pub(super) fn write_by_key(
         self,
         a: &Analysis<'_>,

@@ -4,7 +4,6 @@
 use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Table;
-use catalog::definition::Trigger;
 use errors::WriteError;
 use router::plan::dml::staged_write::{StagedEffect, StagedWrite};
 use std::sync::Arc;
@@ -43,15 +42,11 @@ pub(super) fn refuse_if_trigger(
     result: Result<(OkPacket, Diagnostics), ExecError>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
     let adds = matches!(staged.effect, StagedEffect::Added(_));
-    let sees_first = |t: &&Arc<Table>| match staged.row_by_row {
-        Some(_) => before_update(t).next().is_some(),
-        None => adds && t.definition.has_before_insert_trigger(),
-    };
+    let sees_first = |t: &&Arc<Table>| adds && t.definition.has_before_insert_trigger();
     let Some(table) = staged.targets.iter().find(sees_first) else {
         return result;
     };
     let differs = match &result {
-        Err(ExecError::Server(err)) if err.code == DUPLICATE => may_set_unique(table),
         Err(ExecError::Server(err)) => CHECKED_AFTER_TRIGGERS.contains(&err.code),
         Err(_) => false,
         Ok((ok, diagnostics)) => {
@@ -71,20 +66,4 @@ pub(super) fn refuse_if_trigger(
     } else {
         result
     }
-}
-
-fn before_update(table: &Table) -> impl Iterator<Item = &Trigger> {
-    let triggers = table.definition.triggers.iter();
-    triggers.filter(|t| t.event == "BEFORE UPDATE")
-}
-
-/// True if a trigger may give distinct keys to rows that are duplicates in the temporary table.
-fn may_set_unique(table: &Table) -> bool {
-    let definition = &table.definition;
-    let is_computed = |c: &String| definition.column(c).is_none_or(|c| c.generated.is_some());
-    let known = before_update(table).flat_map(|t| &t.analysis);
-    known.flat_map(|t| &t.sets).any(|set| {
-        let mut keys = definition.unique_keys.iter();
-        keys.any(|k| k.has(set) || !k.partial.is_empty() || k.columns.iter().any(is_computed))
-    })
 }

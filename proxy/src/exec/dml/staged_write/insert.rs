@@ -470,7 +470,7 @@ fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
 }
 
 /// Replaces the warning count at the end of an OK packet's info string.
-pub(super) fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
+fn with_warnings(info: &[u8], warnings: u16) -> Vec<u8> {
     let text = String::from_utf8_lossy(info);
     let counts = text.trim_end_matches(|c: char| c.is_ascii_digit());
     if counts.ends_with("Warnings: ") {

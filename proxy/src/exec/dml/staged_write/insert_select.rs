@@ -154,7 +154,7 @@ async fn create_staging(
         .await?
         .pop()
         .ok_or(NEEDS_GATHER)?;
-    match run_statement(s, gather, &stage.staged, run).await {
+    match run_statement(s, gather, run).await {
         // An aggregate yields one row, which must not be written.
         Ok((ok, _)) if ok.warnings == 0 && ok.affected_rows > 0 => {
             gather.conn()?.plan_session(&copy_settings(&s.worker), None);

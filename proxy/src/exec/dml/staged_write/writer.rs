@@ -25,10 +25,7 @@ fn batch_of(statement: &RowStatement) -> Batch {
     )
     .with_one_row_as(statement.for_one_row.clone());
     match &statement.condition {
-        Some(condition) if statement.assigned.is_empty() => batch.of_conditions(condition),
-        Some(condition) => batch
-            .of_conditions(condition)
-            .assigning(&statement.assigned),
+        Some(condition) => batch.of_conditions(condition),
         None => batch,
     }
 }

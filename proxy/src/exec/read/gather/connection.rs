@@ -179,11 +179,6 @@ impl GatherConn {
         Ok(conn)
     }
 
-    /// Sets the value of NOW() for client SQL.
-    pub(in crate::exec) fn set_time(&mut self, time: Option<String>) {
-        self.time = time;
-    }
-
     /// Returns the connection's pool and login.
     pub(in crate::exec) fn pool_and_login(&self) -> Result<(Rc<ShardPool>, Login), ShardError> {
         let lease = self.lease().ok_or(RETURNED)?;

@@ -133,7 +133,6 @@ pub(in crate::exec) async fn create_target(
         create = exact_ddl(sources, shard, name, &create).await?;
     }
     let change = match staged.effect {
-        StagedEffect::Changed if staged.row_by_row.is_some() => StagingMode::UpdateRowByRow,
         StagedEffect::Changed => StagingMode::Update,
         StagedEffect::Added(_) => StagingMode::Insert,
     };

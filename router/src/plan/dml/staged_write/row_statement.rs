@@ -17,9 +17,6 @@ pub struct RowStatement {
     pub width: usize,
     /// The condition to repeat for each row, if the rows are not written as a value list.
     pub condition: Option<String>,
-    /// Quoted columns that are assigned the first values, between `head` and WHERE. If there are any, each
-    /// row gets its own statement.
-    pub assigned: Vec<String>,
     /// The complete statement for a single row, if it has a different form.
     pub for_one_row: Option<String>,
 }
@@ -35,7 +32,6 @@ impl RowStatement {
             tail,
             width: columns.len(),
             condition: None,
-            assigned: Vec::new(),
             for_one_row: None,
         }
     }
@@ -70,14 +66,13 @@ impl RowStatement {
             tail: tail.into_bytes(),
             width: primary.len(),
             condition,
-            assigned: Vec::new(),
             for_one_row,
         }
     }
 }
 
 /// The condition that matches a row's primary key against parameters.
-pub(super) fn equals_key(staging: &StagingTable) -> String {
+fn equals_key(staging: &StagingTable) -> String {
     let equals = staging.target.primary.iter().map(|c| {
         let value = if is_bits(&staging.table, c) {
             // A BIT value is sent as bytes but compared as a number.

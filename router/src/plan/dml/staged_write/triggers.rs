@@ -2,11 +2,11 @@
 //! changes are applied. That is correct if each row is applied once, by the same kind of statement as the
 //! client's.
 
-use super::{RowByRow, StagedEffect, StagedWrite};
+use super::{StagedEffect, StagedWrite};
 use crate::analyze::views;
 use crate::plan::Planner;
-use catalog::definition::{Action, ForeignKey, RowAccess, Trigger};
-use catalog::{Catalog, SameName, Table, TableName};
+use catalog::definition::{ForeignKey, RowAccess, Trigger};
+use catalog::{Catalog, Table, TableName};
 use errors::WriteError;
 use std::sync::Arc;
 
@@ -51,19 +51,9 @@ impl Planner<'_> {
                 is_at("DELETE"),
                 !staged.ignores && staged.targets.len() == 1,
             ),
-            StagedEffect::Changed => match &staged.row_by_row {
-                Some(rows) => (
-                    is_at("UPDATE"),
-                    !staged.ignores && !staged.returning && !source.sees_cascades(table, rows),
-                ),
-                // Changed rows are rewritten, and unchanged rows are not written at all.
-                None => return false,
-            },
+            // Changed rows are rewritten, and unchanged rows are not written at all.
+            StagedEffect::Changed => return false,
         };
-        if staged.row_by_row.is_some() {
-            // Rows are updated one by one even if the table only has triggers for other events.
-            return is_plain && (!runs || source.can_fire_after_reads(table, t));
-        }
         // Shards receive the rows in a different order; only new rows with the same key keep theirs.
         let keeps_order = staged.effect != StagedEffect::Changed || t.is_row_local();
         !runs || is_plain && keeps_order && source.can_fire_after_reads(table, t)
@@ -91,19 +81,6 @@ impl Planner<'_> {
             .clone()
             .flat_map(move |t| views::read_by(self.ctx.catalog, t));
         named.cloned().chain(base_tables)
-    }
-
-    /// True if a foreign key may cascade a row's update to rows that were fetched earlier.
-    fn sees_cascades(self, table: &Table, rows: &RowByRow) -> bool {
-        let by_triggers = table.definition.triggers.iter().flat_map(|t| &t.analysis);
-        let set = Vec::from_iter(by_triggers.flat_map(|t| &t.sets).chain(&rows.assigned));
-        let follows = |k: &ForeignKey| {
-            k.table == table.name
-                && k.on_update != Action::Restrict
-                && k.referred.iter().any(|c| set.iter().any(|s| s.is_name(c)))
-        };
-        self.read_tables()
-            .any(|t| t.definition.foreign_keys.iter().any(follows))
     }
 }
 

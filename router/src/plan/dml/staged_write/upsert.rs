@@ -101,7 +101,6 @@ impl Planner<'_> {
             ignores: false,
             order: ChangeOrder::default(),
             upsert: Some(Upsert(keys.unwrap_or_default())),
-            row_by_row: None,
         };
         self.check_reopen(Some(&table.name), why)?;
         let cross_shard = self.staged(self, Vec::new(), None, why.to_string(), staged)?;
