@@ -6,7 +6,9 @@
 The proxy is a quickstart (root, no password), the plain server has a user sb with password sb. Both get the
 same shop in database `everyday`. For each statement it prints the median time on both sides (one client, taken in
 turn), their ratio, and how many statements the shards ran for it. Results are compared. Needs pymysql.
+Under production_shape.sh, both sides take root with PASSWORD.
 """
+import os
 import random
 import statistics
 import sys
@@ -15,6 +17,8 @@ import time
 import pymysql
 
 PROXY, PLAIN = int(sys.argv[1]), int(sys.argv[2])
+PASSWORD = os.environ.get("PASSWORD", "")
+PLAIN_LOGIN = ("root", PASSWORD) if PASSWORD else ("sb", "sb")
 ORDERS = int(sys.argv[3]) if len(sys.argv) > 3 else 200_000
 USERS, PRODUCTS = ORDERS // 10, ORDERS // 20
 TABLES = {
@@ -99,7 +103,7 @@ def measure(name, template, rounds, proxy, plain, shards):
     return a / b
 
 
-proxy, plain = connect(PROXY), connect(PLAIN, "sb", "sb")
+proxy, plain = connect(PROXY, "root", PASSWORD), connect(PLAIN, *PLAIN_LOGIN)
 proxy.execute("show shards")
 shards = [connect(int(row[2])) for row in proxy.fetchall()]
 load(proxy, True)

@@ -6,7 +6,9 @@
 
 The proxy is a quickstart (root, no password); the plain server has a user sb with password sb. Each query runs
 twice on each side, and the faster run counts. Results are compared, in any order.
+Under production_shape.sh, both sides take root with PASSWORD.
 """
+import os
 import pathlib
 import re
 import sys
@@ -14,6 +16,8 @@ import time
 
 import pymysql
 
+PASSWORD = os.environ.get("PASSWORD", "")
+PLAIN_LOGIN = ("root", PASSWORD) if PASSWORD else ("sb", "sb")
 SCRIPT = (pathlib.Path(__file__).parent.parent / "tests/compare/schemas/tpch.sql").read_text()
 SCHEMA, *QUERIES = re.split(r"^-- (Q\d+).*\n", re.sub(r"\{\{(.*?) //.*?\}\}", r"\1", SCRIPT, flags=re.S), flags=re.M)
 
@@ -39,7 +43,7 @@ def timed(cursor, query):
     return time.perf_counter() - start, sorted(map(repr, rows))
 
 
-proxy, plain = load(sys.argv[1], "root", ""), load(sys.argv[2], "sb", "sb")
+proxy, plain = load(sys.argv[1], "root", PASSWORD), load(sys.argv[2], *PLAIN_LOGIN)
 print(f"{'query':6} {'plain s':>8} {'proxy s':>8} {'ratio':>7}")
 ours, theirs = 0, 0
 for name, query in zip(QUERIES[::2], QUERIES[1::2]):
