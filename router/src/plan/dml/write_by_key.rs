@@ -146,7 +146,9 @@ impl Planner<'_> {
         let mut input = self.tokens.to_vec();
         input.drain(set.map_or(0..0, |set| set.whole.start as usize..set.whole.end as usize));
         let input = StatementFlags::of(self.text, &input);
-        let needs_one_server = flags.server_specific || flags.sequences;
+        // Shards may share a server_id, and then return the same UUID_SHORT() values.
+        let needs_one_server =
+            flags.server_specific || flags.sequences || self.has_call(b"UUID_SHORT");
         let varies = needs_one_server || input.non_deterministic || input.uses_session_values();
         !(has_effects || varies || flags.locking || flags.may_block || a.has_unknown_syntax)
             && a.is_exactly_analyzed()

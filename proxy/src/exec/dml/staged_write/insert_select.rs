@@ -23,7 +23,9 @@ use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
 use crate::exec::transaction::{control, key_moves};
+use crate::session::branches::DEADLOCK;
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::lock_waits;
 use catalog::definition::Column;
 use catalog::{Placement, ShardId};
 use errors::TransactionError;
@@ -102,6 +104,11 @@ async fn write(
     let Err(mut why) = batches.await else {
         return Ok(finish_returning(s, gather, (stage, &[staging]), run, response).await?);
     };
+    if stream.as_ref().is_some_and(is_pending) && is_deadlock_victim(s, &why).await {
+        // The rest of the query may wait for the session that needs this one's locks.
+        s.branches.rollback_all().await;
+        return Err(TransactionError::Deadlock.into());
+    }
     if let Some(mut stream) = stream.filter(is_pending)
         && s.branches.in_transaction()
         && let Err(error) = stream.read(s, None).await
@@ -115,6 +122,11 @@ async fn write(
         control::rollback_to_savepoint(s, BEFORE_BATCHES).await?;
     }
     Err(why)
+}
+
+async fn is_deadlock_victim(s: &mut Session, why: &NoResult) -> bool {
+    lock_waits::was_victim(s.branches.watch.take()).await
+        || matches!(why, NoResult::Failed(ExecError::Server(err)) if err.code == DEADLOCK)
 }
 
 /// True if batches need no connection to `source`, and a rollback undoes all their effects.
