@@ -22,10 +22,12 @@ use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId};
 use router::bind::args::ParamRef;
+use router::bind::insert::split::Param;
 use router::parse::statement_flags::StoredCalls;
 use router::parse::tokens::is_word;
 use router::plan::select::strategy::PlanChoice;
 use router::{QueryPlan, RouteContext, SessionFacts};
+use shard::prepared::ONCE;
 use sql::Lexed;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -89,6 +91,15 @@ impl<'a> Run<'a> {
         match self.bound {
             None => Request::Query(self.text.into()),
             Some(b) => b.request(),
+        }
+    }
+
+    /// Returns a request for `text` with some of the statement's parameters, which no connection caches.
+    pub(crate) fn request_once(&self, text: &[u8], params: &[u16]) -> Request {
+        let params = Vec::from_iter(params.iter().copied().map(Param::Client));
+        match self.bound {
+            None => Request::Query(text.into()),
+            Some(bound) => bound.request_of(text.into(), ONCE, &params),
         }
     }
 

@@ -94,6 +94,18 @@ const AMBIGUOUS_BYTES: Unroutable = Unroutable(
 const NO_NUMBER: Unroutable = Unroutable("it is not a decimal number");
 
 impl Args<'_> {
+    /// The same context for a text from the catalog, such as a column's default.
+    pub(super) fn for_stored_text<'t>(&'t self, text: &'t str, tokens: &'t [Token]) -> Args<'t> {
+        Args {
+            text: text.as_bytes(),
+            tokens,
+            mode: LexMode::default(),
+            strings: StringEncoding::Stored,
+            params: &[],
+            ..*self
+        }
+    }
+
     /// Converts the value at `source` to a key value for a column of type `kind`. Fails if the value cannot
     /// be routed exactly.
     pub fn key_value(

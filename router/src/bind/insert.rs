@@ -7,7 +7,7 @@ pub mod split;
 use self::global_keys::explicit_id_refusal;
 use self::split::{InsertPart, PartSql};
 use crate::Refusal;
-use crate::bind::args::{Args, ParamRef, StringEncoding};
+use crate::bind::args::{Args, ParamRef};
 use crate::bind::context::{RouteContext, check_write};
 use crate::bind::row_key::check_write_fence;
 use crate::parse::value_source::ValueSource;
@@ -17,8 +17,8 @@ use catalog::text::Repertoire;
 use catalog::{KeyColumn, KeyType, KeyUsage, KeyValue, SameName, ShardId};
 use errors::InsertError;
 use smallvec::SmallVec;
+use sql::TokenKind;
 use sql::insert::ValueKind;
-use sql::{LexMode, TokenKind};
 
 /// The source of a row's AUTO_INCREMENT value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -321,14 +321,7 @@ impl InsertPlan {
             return column.nullable.then_some(KeyValue::Null);
         };
         let (lexed, source) = constant(text)?;
-        let args = Args {
-            text: text.as_bytes(),
-            tokens: &lexed.tokens,
-            mode: LexMode::default(),
-            strings: StringEncoding::Stored,
-            params: &[],
-            ..*of
-        };
+        let args = of.for_stored_text(text, &lexed.tokens);
         args.key_value(source, &key.kind, KeyUsage::Store).ok()
     }
 

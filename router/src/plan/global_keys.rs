@@ -10,6 +10,7 @@ pub use statements::{IndexEntry, KeyReadLock, ordinals};
 pub use value::{KeyPart, KeyTuple, RowValues, StoredValue};
 
 use crate::Refusal;
+use crate::analyze::instance::primary_key;
 use catalog::definition::UniqueKey;
 use catalog::global_index::{IndexState, Uniqueness, ValueClass};
 use catalog::{Catalog, SameName, ShardId, Table};
@@ -136,8 +137,7 @@ impl GlobalKeys {
     /// Tracks what locates a row of any table, its sharding key and primary key, and enforces nothing.
     pub(crate) fn locator(table: &Arc<Table>) -> Option<Self> {
         let mut all = Self::without_keys(table)?;
-        let mut keys = table.definition.unique_keys.iter();
-        let primary = keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty())?;
+        let primary = primary_key(&table.definition)?;
         let columns = all.track(primary.columns.iter().map(String::as_str))?;
         all.keys.push(TrackedKey {
             name: primary.name.clone(),

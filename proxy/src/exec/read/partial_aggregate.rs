@@ -7,7 +7,6 @@ use super::gather::result_metadata::describe_columns;
 use super::gather::temp_tables::with_gather_timeout;
 use super::gather::{aggregates::load_aggregates, probe, with_time_limit};
 use crate::exec::Run;
-use crate::exec::backend::request::Request;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::Row;
 use crate::exec::sink::writer::SinkWriter;
@@ -15,7 +14,6 @@ use crate::exec::transaction::cross_shard_write;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
-use router::bind::insert::split::Param;
 use router::bind::partial_aggregation::{PartRoute, PartialRoute};
 use shard::conn::ServerResponse;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
@@ -243,16 +241,8 @@ async fn finish(
     columns: &[Option<ResultColumn>],
     time: Option<String>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let text = route.finish.as_slice();
     let database = s.client.database.on_servers();
-    let request = match run.bound {
-        None => Request::Query(text.into()),
-        Some(bound) => {
-            let params = route.finish_params.iter();
-            let params: Vec<Param> = params.map(|n| Param::Client(*n)).collect();
-            bound.request_of(text.into(), shard::prepared::ONCE, &params)
-        }
-    };
+    let request = run.request_once(&route.finish, &route.finish_params);
     let conn = gather.conn()?;
     conn.plan_session(&s.client.settings.all, database);
     if let Some(time) = &time {

@@ -3,7 +3,7 @@
 
 use super::{RowId, RowIds};
 use crate::Refusal;
-use crate::bind::args::{Args, StringEncoding};
+use crate::bind::args::Args;
 use crate::bind::context::RouteContext;
 use crate::bind::insert::split::InsertPart;
 use crate::parse::value_source::ValueSource;
@@ -14,7 +14,6 @@ use crate::plan::global_keys::{
 use crate::plan::{InsertPlan, QueryPlan};
 use catalog::{KeyUsage, ShardId, Table};
 use errors::InsertError;
-use sql::LexMode;
 use sql::insert::ValueKind;
 use std::collections::BTreeMap;
 
@@ -151,13 +150,6 @@ fn default_value(part: &KeyPart, of: &Args<'_>) -> Option<Option<StoredValue>> {
         return part.column.nullable.then_some(None);
     };
     let (lexed, source) = constant(text)?;
-    let args = Args {
-        text: text.as_bytes(),
-        tokens: &lexed.tokens,
-        mode: LexMode::default(),
-        strings: StringEncoding::Stored,
-        params: &[],
-        ..*of
-    };
+    let args = of.for_stored_text(text, &lexed.tokens);
     part.evaluate(source, KeyUsage::Store, &args)
 }

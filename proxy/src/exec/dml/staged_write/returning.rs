@@ -6,23 +6,16 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::request::Request;
 use crate::session::{ExecError, Session};
-use router::bind::insert::split::Param;
 use router::plan::dml::staged_write::{Added, StagingTable, without_condition};
-use shard::prepared::ONCE;
 use sql::splice::excerpt;
 use wire::reply::OkPacket;
 
 /// Builds the request that returns the rows of an INSERT; `None` without RETURNING.
 pub(super) fn request(staging: &StagingTable, added: &Added, run: Run<'_>) -> Option<Request> {
     let clause = excerpt(run.text, &run.lexed.tokens, added.returning?);
-    let text = staging.returning(&clause).into();
-    Some(match run.bound {
-        None => Request::Query(text),
-        Some(bound) => {
-            let params = (added.params_before..bound.refs.len() as u16).map(Param::Client);
-            bound.request_of(text, ONCE, &params.collect::<Vec<_>>())
-        }
-    })
+    let count = run.bound.map_or(0, |bound| bound.refs.len() as u16);
+    let params = Vec::from_iter(added.params_before..count);
+    Some(run.request_once(&staging.returning(&clause), &params))
 }
 
 /// Builds the request that returns the rows of a DELETE from a temporary table that holds only the deleted

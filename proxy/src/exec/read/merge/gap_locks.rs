@@ -4,7 +4,6 @@
 //! backwards from the last row's value to its own result rows therefore locks what a single server would, and
 //! no later row. This is a proof whichever index it uses, because what a locking read has found stays true.
 
-use super::request::once;
 use super::shard_reads::first_cells;
 use super::stream_merge::MergedRows;
 use crate::exec::Run;
@@ -41,7 +40,7 @@ impl Gaps {
                 continue;
             }
             let text = table.backwards((after, last), rows + 1)?;
-            reads.push((n, once(&text, &table.params, run)));
+            reads.push((n, run.request_once(&text, &table.params)));
             expected.push(rows);
         }
         (!reads.is_empty()).then_some(Self {

@@ -31,12 +31,3 @@ pub(super) fn request_with(
     let params: Vec<Param> = params.map(Param::Client).collect();
     bound.request_of(text.into(), key, &params)
 }
-
-/// Builds a request that is not cached as a prepared statement, for SQL that contains literal values.
-pub(super) fn once(text: &[u8], params: &[u16], run: Run<'_>) -> Request {
-    let params: Vec<Param> = params.iter().map(|n| Param::Client(*n)).collect();
-    match run.bound {
-        None => Request::Query(text.into()),
-        Some(bound) => bound.request_of(text.into(), ONCE, &params),
-    }
-}

@@ -6,7 +6,7 @@
 //! secondary index: a session that skips a row there keeps the lock on its index entry.
 
 use super::limit_locking::{LockPlan, Proof};
-use super::request::{once, request};
+use super::request::request;
 use super::shard_reads::first_cells;
 use super::unlocked_probe;
 use crate::exec::Run;
@@ -66,7 +66,7 @@ pub(super) async fn lock_plan(
             return Ok(None);
         }
     }
-    let request_for = |rows: &Vec<String>| once(&table.result_sql(rows), &route.params, run);
+    let request_for = |rows: &Vec<String>| run.request_once(&table.result_sql(rows), &route.params);
     Ok(Some(LockPlan {
         requests: claims.locked.iter().map(request_for).collect(),
         limits: Vec::new(),
@@ -118,7 +118,8 @@ impl Claims<'_> {
             let reads = (0..self.locked.len()).filter_map(|n| {
                 let keys = now.iter().filter(|(of, _)| *of == n);
                 let keys = Vec::from_iter(keys.map(|(_, key)| key.clone()));
-                let read = || once(&self.table.lock_rows_sql(&keys), &self.table.params, run);
+                let read =
+                    || run.request_once(&self.table.lock_rows_sql(&keys), &self.table.params);
                 (!keys.is_empty()).then(|| (n, read()))
             });
             let reads = Vec::from_iter(reads);

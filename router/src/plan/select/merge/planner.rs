@@ -10,6 +10,7 @@ use crate::analyze::calls::Call;
 use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
+use crate::analyze::instance::primary_key;
 use crate::parse::functions::BuiltIn;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
@@ -194,8 +195,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         };
         let instance = &self.a.instances[instance];
         let definition = &instance.table()?.definition;
-        let mut unique = definition.unique_keys.iter();
-        let primary = unique.find(|k| k.name == "PRIMARY" && k.partial.is_empty())?;
+        let primary = primary_key(definition)?;
         let all = primary.columns.iter().map(|c| of_column(definition, c));
         if !all.into_iter().all(|by| by == Some(Comparison::Value)) {
             return None;
