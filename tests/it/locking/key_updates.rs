@@ -3,7 +3,7 @@
 
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
 use crate::distributed_txn::atomic::testbed::{FAST_RECOVERY, Testbed, log_in};
-use crate::harness::cluster::error_of;
+use crate::harness::cluster::{error_of, is_gather_forced};
 use crate::harness::wait::DEADLINE;
 use crate::operation::peers::signal;
 use crate::schema_change::stored_objects::run;
@@ -154,10 +154,12 @@ async fn check_key_updates(name: &str, mode: &'static str) {
         let logged: Vec<u32> = c.query("SELECT id FROM log").await.unwrap();
         assert_eq!((values(&mut c).await, logged), (vec![1, 2], vec![]));
         for sql in READS {
-            assert_moved(
-                race(&mut bed, (&mut mover, &change), (&mut c, sql)).await,
-                sql,
-            );
+            match race(&mut bed, (&mut mover, &change), (&mut c, sql)).await {
+                // A gather keeps its gap lock on the row's new shard, so the move waits for it.
+                Err((1213, text))
+                    if is_gather_forced() && text.contains("cross-shard deadlock") => {}
+                got => assert_moved(got, sql),
+            }
         }
     }
     // Moves in other tables and finished moves do not interfere.
