@@ -83,7 +83,13 @@ async fn race(
     run(mover, &["BEGIN", READS[0]]).await;
     let commit = async {
         until_one_shard_blocks(bed).await;
-        run(mover, &[change, "COMMIT"]).await;
+        let changed = outcome(mover, change).await;
+        assert!(
+            changed.as_ref().err().is_none_or(is_deadlock_with_gather),
+            "{change}: {changed:?}"
+        );
+        run(mover, &["COMMIT"]).await;
+        changed
     };
     let statement = async {
         let done = outcome(c, sql).await;
@@ -91,7 +97,13 @@ async fn race(
         println!("{sql}: {done:?}");
         done
     };
-    tokio::join!(statement, commit).0
+    let (done, changed) = tokio::join!(statement, commit);
+    done.and(changed)
+}
+
+/// A gather keeps its gap lock on the row's new shard, so the move waits for it. Either may be the victim.
+fn is_deadlock_with_gather(error: &(u16, String)) -> bool {
+    is_gather_forced() && error.0 == 1213 && error.1.contains("cross-shard deadlock")
 }
 
 fn assert_moved(got: Result<(), (u16, String)>, sql: &str) {
@@ -155,9 +167,7 @@ async fn check_key_updates(name: &str, mode: &'static str) {
         assert_eq!((values(&mut c).await, logged), (vec![1, 2], vec![]));
         for sql in READS {
             match race(&mut bed, (&mut mover, &change), (&mut c, sql)).await {
-                // A gather keeps its gap lock on the row's new shard, so the move waits for it.
-                Err((1213, text))
-                    if is_gather_forced() && text.contains("cross-shard deadlock") => {}
+                Err(error) if is_deadlock_with_gather(&error) => {}
                 got => assert_moved(got, sql),
             }
         }

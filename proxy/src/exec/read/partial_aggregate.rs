@@ -25,8 +25,10 @@ use wire::rows::RowsEnd;
 pub(crate) const DIGITS_MAX: u32 = 65;
 /// The collation id of non-string columns.
 const BINARY: u16 = 63;
+/// Marks a column by which the server grouped in an internal temporary table.
+const GROUP_FLAG: u16 = 1 << 15;
 /// Column flags that depend on the execution plan: the key flags, BINARY_FLAG, PART_KEY_FLAG and GROUP_FLAG.
-const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | 1 << 15;
+const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | GROUP_FLAG;
 
 const INEXACT: &str = "the aggregates cannot be combined exactly";
 
@@ -272,9 +274,13 @@ async fn finish(
     }))
 }
 
-/// Combines a column's definition from before execution with the flags that only execution sets.
-fn with_runtime_flags(described: &ResultColumn, run: &ResultColumn) -> ResultColumn {
+/// Combines a column's definition from before execution with what only execution decides.
+fn as_executed(described: &ResultColumn, run: &ResultColumn) -> ResultColumn {
+    // MySQL narrows a short integer expression, such as MONTH(), when it groups by it.
+    let is_narrowed =
+        described.kind == t::LONGLONG && run.kind == t::LONG && run.flags & GROUP_FLAG != 0;
     ResultColumn {
+        kind: if is_narrowed { t::LONG } else { described.kind },
         flags: described.flags & !RUNTIME_FLAGS | run.flags & RUNTIME_FLAGS,
         ..described.clone()
     }
@@ -294,7 +300,7 @@ async fn relay_rows(
     let columns: Vec<ResultColumn> = columns
         .iter()
         .zip(rows.columns())
-        .map(|(described, run)| with_runtime_flags(described.as_ref().unwrap_or(run), run))
+        .map(|(described, run)| as_executed(described.as_ref().unwrap_or(run), run))
         .collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);

@@ -12,7 +12,7 @@ pub const LIMITS: &str = "[pool]\ngather_rows_max = 2000\n";
 const OFF_KEY: &str = "FROM orders o JOIN products p ON p.id = o.product_id";
 
 /// Statements, where `@` stands for [`OFF_KEY`], with their operators under autocommit and in a transaction.
-const STATEMENTS: [(&str, &str, &str); 18] = [
+const STATEMENTS: [(&str, &str, &str); 19] = [
     (
         "SELECT o.id, p.name @ WHERE o.user_id = 7 ORDER BY o.id",
         "lookup join",
@@ -58,6 +58,11 @@ const STATEMENTS: [(&str, &str, &str); 18] = [
     (
         "SELECT u.city, SUM(o.total) / COUNT(*) FROM orders o JOIN users u ON u.id = o.user_id \
          GROUP BY u.city ORDER BY 1",
+        "partial aggregation",
+        "partial aggregation",
+    ),
+    (
+        "SELECT MONTH(day) m, SUM(total) / COUNT(*) FROM orders GROUP BY m ORDER BY m",
         "partial aggregation",
         "partial aggregation",
     ),
