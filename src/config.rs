@@ -191,7 +191,8 @@ pub(crate) fn load(path: &Path) -> Result<Config> {
     let mut config =
         parse(&text, std::env::vars()).map_err(|e| anyhow!("{}: {e}", path.display()))?;
     check(&config).map_err(|e| anyhow!("{}: {e}", path.display()))?;
-    let (path, table) = (path.to_path_buf(), from_toml(&text)?);
+    let path = path.to_path_buf();
+    let table = from_toml(&text)?;
     config.source = Some(ConfigSource { path, table });
     Ok(config)
 }

@@ -102,7 +102,8 @@ pub(crate) fn start(config: &LogConfig) -> Result<()> {
         }
     };
     started.map_err(|e| anyhow!(e))?;
-    let (initial, current) = (text.to_string(), Mutex::new(text.to_string()));
+    let initial = text.to_string();
+    let current = Mutex::new(text.to_string());
     let state = FilterState {
         initial,
         current,

@@ -160,12 +160,14 @@ impl OnlineConfig {
 
     /// Adds the values in effect and the result of the last reload to a metrics page.
     pub(crate) fn encode(&self, page: &mut String) {
-        let (values, restart) = (Family::<_, Gauge>::default(), Gauge::<i64>::default());
+        let values = Family::<_, Gauge>::default();
+        let restart = Gauge::<i64>::default();
         for (key, value) in &self.keys {
             let value = i64::try_from(value.get()).unwrap_or(i64::MAX);
             values.get_or_create(&[("key", *key)]).set(value);
         }
-        let (file, failed) = (self.file(), Gauge::<i64>::default());
+        let file = self.file();
+        let failed = Gauge::<i64>::default();
         restart.set(file.restart_keys.len() as i64);
         failed.set(file.is_invalid.into());
         let mut registry = Registry::with_prefix("shardwright_config");
@@ -197,7 +199,8 @@ fn changed_keys(old: &toml::Table, new: &toml::Table) -> Vec<String> {
         }
         out
     };
-    let (old, new) = (flatten(old), flatten(new));
+    let old = flatten(old);
+    let new = flatten(new);
     let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let changed = keys
         .into_iter()
@@ -222,12 +225,14 @@ mod tests {
                 .check(&keys[setting.name].get().to_string())
                 .unwrap();
             let (section, key) = setting.name.split_once('.').unwrap();
-            let (row, key) = (format!("| `[{section}]` |"), format!("`{key}`"));
+            let row = format!("| `[{section}]` |");
+            let key = format!("`{key}`");
             let is_listed = page
                 .lines()
                 .any(|l| l.starts_with(&row) && l.contains(&key));
             assert!(is_listed, "{}", setting.name);
-            let (name, value) = (setting.name.to_string(), None);
+            let name = setting.name.to_string();
+            let value = None;
             assert_eq!(catalog::Command::Set { name, value }.format(), 2);
         }
     }

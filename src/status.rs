@@ -58,7 +58,8 @@ impl admin::Status for ProxyStatus {
     }
 
     fn shards_down(&self) -> Vec<String> {
-        let (catalog, handles) = (self.proxy.catalog(), self.proxy.shards());
+        let catalog = self.proxy.catalog();
+        let handles = self.proxy.shards();
         let names = catalog.shards.values().map(|shard| &shard.name);
         let is_up = |name: &String| {
             handles

@@ -43,7 +43,8 @@ impl LoginLog {
         (self.0)(AuditEvent::AdminLoginRefused, &name, client, text);
         let before = FAILURES.fetch_add(1, Ordering::Relaxed);
         if before.is_multiple_of(LOG_EVERY) {
-            let (name, count) = (name.as_str(), before + 1);
+            let name = name.as_str();
+            let count = before + 1;
             tracing::warn!(at, name, %client, count, "invalid admin token or password");
         }
         tokio::time::sleep(PAUSE).await;

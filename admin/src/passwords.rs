@@ -57,7 +57,8 @@ impl Passwords {
             return Err(LoginRefusal::Invalid);
         }
         let verifier = catalog.administrators.get(name).map(|a| a.verifier.clone());
-        let (name, password) = (name.to_string(), password.to_string());
+        let name = name.to_string();
+        let password = password.to_string();
         let turn = tokio::time::timeout(QUEUE_TIMEOUT, self.0.clone().lock_owned());
         let mut history = turn.await.map_err(|_| LoginRefusal::Throttled)?;
         // The task owns the lock, so a client that disconnects neither frees it nor escapes the count.
@@ -113,7 +114,8 @@ impl History {
 
 fn is_password(stored: &Pbkdf2Hash, password: &str) -> bool {
     NonZeroU32::new(stored.iterations).is_some_and(|iterations| {
-        let (algorithm, password) = (pbkdf2::PBKDF2_HMAC_SHA256, password.as_bytes());
+        let algorithm = pbkdf2::PBKDF2_HMAC_SHA256;
+        let password = password.as_bytes();
         pbkdf2::verify(algorithm, iterations, &stored.salt, password, &stored.hash).is_ok()
     })
 }
@@ -123,8 +125,11 @@ mod tests {
     use super::*;
 
     fn verifier(password: &str) -> AdminVerifier {
-        let (iterations, salt, mut hash) = (100_000, [7; 16], [0; 32]);
-        let (algorithm, count) = (pbkdf2::PBKDF2_HMAC_SHA256, iterations.try_into().unwrap());
+        let iterations = 100_000;
+        let salt = [7; 16];
+        let mut hash = [0; 32];
+        let algorithm = pbkdf2::PBKDF2_HMAC_SHA256;
+        let count = iterations.try_into().unwrap();
         pbkdf2::derive(algorithm, count, &salt, password.as_bytes(), &mut hash);
         AdminVerifier::from(Pbkdf2Hash {
             iterations,
@@ -135,7 +140,9 @@ mod tests {
 
     #[test]
     fn failures_throttle_a_name_for_one_window() {
-        let (mut history, start, stored) = (History::default(), Instant::now(), verifier("right"));
+        let mut history = History::default();
+        let start = Instant::now();
+        let stored = verifier("right");
         let mut check = |name: &str, password, after| {
             let checked = history.check(name.into(), password, Some(stored.clone()), start + after);
             checked.err()

@@ -167,7 +167,8 @@ mod tests {
         ] {
             assert_eq!(of(command, &catalog), AccessRole::Admin, "{command}");
         }
-        let (id, mut catalog) = (catalog::ShardId(1), catalog);
+        let id = catalog::ShardId(1);
+        let mut catalog = catalog;
         let server = catalog::Shard::new(id, "old", catalog::InstanceId(1), ("host", 3306));
         catalog.external_servers.insert(id, server);
         assert_eq!(of(drain, &catalog), AccessRole::Admin);

@@ -74,7 +74,8 @@ pub struct BackupShardView {
 impl BackupView {
     fn of(manifest: &Manifest) -> Option<Self> {
         let point = manifest.points.first().filter(|_| manifest.is_backup())?;
-        let (mut method, mut shards) = (BackupMethod::default(), Vec::new());
+        let mut method = BackupMethod::default();
+        let mut shards = Vec::new();
         for part in point.shards.values() {
             let base = part.base.as_ref()?;
             method = base.method;

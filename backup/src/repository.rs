@@ -256,13 +256,12 @@ impl Repository {
         content: Vec<u8>,
     ) -> Result<StoredFile, BackupError> {
         let suffix = if self.is_encrypted() { ".enc" } else { "" };
-        let (key, path) = (
-            self.key.clone(),
-            format!("{DATA}/{manifest}/{name}.zst{suffix}"),
-        );
+        let key = self.key.clone();
+        let path = format!("{DATA}/{manifest}/{name}.zst{suffix}");
         let encode = move || {
             let stored = codec::encode(key.as_deref(), &path, &content)?;
-            let (bytes, sha256) = (stored.len() as u64, codec::sha256(&stored));
+            let bytes = stored.len() as u64;
+            let sha256 = codec::sha256(&stored);
             Ok::<_, BackupError>((
                 StoredFile {
                     path,
@@ -288,7 +287,9 @@ impl Repository {
         let stored = stored
             .map_err(|e| self.unreadable(e))?
             .ok_or_else(|| damaged("is missing"))?;
-        let (key, file, has_key) = (self.key.clone(), file.clone(), self.check_key().is_ok());
+        let key = self.key.clone();
+        let file = file.clone();
+        let has_key = self.check_key().is_ok();
         let decode = move || match codec::sha256(&stored) {
             sum if sum != file.sha256 => Err("is damaged: its checksum differs"),
             _ if !has_key => Ok(Vec::new()),
@@ -396,10 +397,8 @@ impl Repository {
                 reads.push(async move { (meta, self.manifest(&name).await) });
             }
         }
-        let (mut reads, mut list) = (
-            stream::iter(reads).buffered(READS_MAX),
-            ManifestList::default(),
-        );
+        let mut reads = stream::iter(reads).buffered(READS_MAX);
+        let mut list = ManifestList::default();
         while let Some((meta, read)) = reads.next().await {
             match read {
                 Ok(manifest) if summarize => {

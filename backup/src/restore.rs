@@ -220,7 +220,8 @@ impl ClusterRestore {
         dry_run: bool,
         progress: &TransferProgress,
     ) -> Result<RestoreReport, BackupError> {
-        let (plan, mut report) = (self.plan()?, self.report()?);
+        let plan = self.plan()?;
+        let mut report = self.report()?;
         let mut state = self.read_state(plan.point).await?;
         let addresses = assign(plan.point, servers)?;
         let (mut targets, postgres) =
@@ -316,9 +317,11 @@ async fn check_targets<'m>(
     servers: &RestoreServers,
     addresses: &BTreeMap<ShardId, (String, u16)>,
 ) -> Result<(Vec<RestoreTarget>, Vec<PostgresTarget<'m>>), BackupError> {
-    let (mut targets, mut postgres) = (Vec::new(), Vec::new());
+    let mut targets = Vec::new();
+    let mut postgres = Vec::new();
     for (id, chain) in &plan.shards {
-        let (address, base) = (&addresses[id], base_of(chain)?);
+        let address = &addresses[id];
+        let base = base_of(chain)?;
         if let Some(shard) = catalog.shards.get(id).filter(|_| base.is_postgres) {
             let database = |id| Some(&catalog.shards.get(id)?.postgres.as_ref()?.database);
             if addresses.iter().any(|(other, same)| {
@@ -403,7 +406,8 @@ fn assign(
 
 /// Describes what the new cluster lacks of the backed-up one.
 fn losses(state: &State) -> Vec<String> {
-    let (catalog, mut notes) = (&state.catalog, Vec::new());
+    let catalog = &state.catalog;
+    let mut notes = Vec::new();
     for (id, job) in &catalog.reshards {
         let outcome = if job.phase.is_cut_over() {
             "is finished"

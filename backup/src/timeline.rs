@@ -101,9 +101,11 @@ impl<'m> Timeline<'m> {
                 bases.entry(*id).or_default().push((n, part));
             }
         }
-        let (mut ends, mut entries) = (HashMap::<(ShardId, &str), usize>::new(), Vec::new());
+        let mut ends = HashMap::<(ShardId, &str), usize>::new();
+        let mut entries = Vec::new();
         for (n, &(manifest, point)) in points.iter().enumerate() {
-            let (mut links, mut since_ms) = (BTreeMap::new(), point.time_ms);
+            let mut links = BTreeMap::new();
+            let mut since_ms = point.time_ms;
             for (id, part) in point.shards.iter().filter(|(_, part)| is_intact(part)) {
                 let mut link = Link::default();
                 if part.base.is_none() {

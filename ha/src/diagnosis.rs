@@ -24,7 +24,8 @@ pub enum PrimaryDiagnosis {
 /// Diagnoses the primary. Replicas are the witnesses: while one of them receives heartbeats, the primary is
 /// overloaded or cut off from this proxy, and is left alone.
 pub fn diagnose_primary(set: &ReplicaSet<'_>) -> PrimaryDiagnosis {
-    let (shard, primary) = (set.shard, set.shard.primary());
+    let shard = set.shard;
+    let primary = set.shard.primary();
     if let Some(status) = set.primary() {
         return match status.marker {
             _ if !shard.replication.is_marked => PrimaryDiagnosis::Working,
@@ -126,7 +127,8 @@ pub fn select_candidate<'a>(
     set: &ReplicaSet<'a>,
     wanted: Option<InstanceId>,
 ) -> Result<&'a Instance, String> {
-    let (mut all, primary) = (members(set), set.shard.primary());
+    let mut all = members(set);
+    let primary = set.shard.primary();
     all.extend(set.primary().map(|status| (primary, status)));
     let has_all = |status: &ServerStatus| {
         all.iter()
@@ -162,7 +164,8 @@ pub fn select_candidate<'a>(
 
 /// Returns why a dead or restarted primary is not replaced automatically.
 pub fn failover_obstacle(set: &ReplicaSet<'_>) -> Option<String> {
-    let (name, state) = (&set.shard.name, &set.shard.replication);
+    let name = &set.shard.name;
+    let state = &set.shard.replication;
     let candidate = select_candidate(set, None);
     if let Some(why) = risk_of_loss(set) {
         return Some(format!(
@@ -270,7 +273,8 @@ pub fn problems(set: &ReplicaSet<'_>) -> Vec<Problem> {
 }
 
 fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
-    let (shard, primary) = (set.shard, set.shard.primary());
+    let shard = set.shard;
+    let primary = set.shard.primary();
     if let PrimaryDiagnosis::Dead | PrimaryDiagnosis::Restarted = diagnose_primary(set) {
         let state = describe_failure(set);
         let text = format!(

@@ -55,7 +55,8 @@ pub struct FailoverMachine {
 impl FailoverMachine {
     /// Returns the next step for the replica set.
     pub fn next(&mut self, set: &ReplicaSet<'_>) -> NextStep {
-        let (shard, now) = (set.shard, set.now());
+        let shard = set.shard;
+        let now = set.now();
         if self.term != shard.term {
             *self = Self::default();
             self.term = shard.term;
@@ -126,7 +127,8 @@ impl FailoverMachine {
 
     /// The next step while no failover or switchover is in progress.
     fn maintain(&self, set: &ReplicaSet<'_>) -> NextStep {
-        let (shard, primary) = (set.shard, set.shard.primary());
+        let shard = set.shard;
+        let primary = set.shard.primary();
         let state = match diagnose_primary(set) {
             PrimaryDiagnosis::Suspect => return NextStep::Wait,
             PrimaryDiagnosis::Dead | PrimaryDiagnosis::Restarted => describe_failure(set),

@@ -71,10 +71,8 @@ impl Monitor {
         supervisor::spawn_local("failover_leader_check", async move || {
             monitor.watch_leader().await
         });
-        let (mut updates, mut tasks) = (
-            self.meta.watch(),
-            BTreeMap::<ShardId, JoinHandle<()>>::new(),
-        );
+        let mut updates = self.meta.watch();
+        let mut tasks = BTreeMap::<ShardId, JoinHandle<()>>::new();
         loop {
             let catalog = updates.borrow_and_update().clone();
             let has_replicas = |id: &ShardId| {

@@ -474,7 +474,8 @@ impl<'a> ReplicaSet<'a> {
 
     /// Returns the transactions of a replica that the primary lacks; `None` if that cannot be told yet.
     pub fn errant(&self, replica: &Instance) -> Option<GtidSet> {
-        let (primary, status) = (self.primary()?, self.earlier(replica)?);
+        let primary = self.primary()?;
+        let status = self.earlier(replica)?;
         if status.has_hidden_errant(self.shard.primary()) {
             return Some(status.executed.position());
         }

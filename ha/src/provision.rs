@@ -127,7 +127,8 @@ impl ProvisionHandler {
             tokio::time::sleep(REPORT_INTERVAL).await;
             let (progress, updated_at) = cell.get();
             if updated_at.elapsed() > STALL_TIMEOUT {
-                let (minutes, stage) = (STALL_TIMEOUT.as_secs() / 60, progress.stage);
+                let minutes = STALL_TIMEOUT.as_secs() / 60;
+                let stage = progress.stage;
                 return JobError::Transient(format!(
                     "no progress for {minutes} minutes while {stage}"
                 ));

@@ -187,7 +187,8 @@ impl ServerSnapshot {
 
     /// Writes the statements that restore the snapshot.
     pub async fn dump(mut self, sink: &mut impl StatementSink) -> Result<(), SnapshotError> {
-        let (definitions, reader) = (&self.definitions, &mut self.reader);
+        let definitions = &self.definitions;
+        let reader = &mut self.reader;
         sink.write("the session", WRITER_SETTINGS.as_bytes())
             .await?;
         for database in &definitions.databases {
@@ -247,10 +248,8 @@ async fn write_objects(
     sink: &mut impl StatementSink,
 ) -> Result<(), SnapshotError> {
     for object in objects {
-        let (database, settings) = (
-            object.select_database.as_bytes(),
-            object.settings.as_bytes(),
-        );
+        let database = object.select_database.as_bytes();
+        let settings = object.settings.as_bytes();
         for statement in [
             database,
             settings,

@@ -105,7 +105,8 @@ fn of_replica(
     (shard, replica): (&Shard, &Instance),
     status: &ServerStatus,
 ) -> InstanceSummary {
-    let (primary, source) = (shard.primary(), status.source.as_ref());
+    let primary = shard.primary();
+    let source = status.source.as_ref();
     // An external system may know the primary under another address.
     let follows = |s: &SourceStatus| s.is_applying && s.error.is_empty();
     let is_replicating =

@@ -130,10 +130,8 @@ fn definition(n: u64) -> TableDefinition {
 fn large_state() -> State {
     let mut c = Catalog::default();
     for n in 1..=SHARDS {
-        let (name, host) = (
-            format!("shard{n:04}"),
-            format!("10.1.{}.{}", n / 250, n % 250),
-        );
+        let name = format!("shard{n:04}");
+        let host = format!("10.1.{}.{}", n / 250, n % 250);
         let id = ShardId(n);
         let shard = Shard::new(id, &name, InstanceId(n), (&host, 3306));
         c.shards.insert(id, shard);
@@ -168,7 +166,8 @@ fn large_state() -> State {
         };
         c.insert_table(table);
     }
-    (c.epoch, c.last_id) = (1, TABLES + 1);
+    c.epoch = 1;
+    c.last_id = TABLES + 1;
     State {
         catalog: c,
         ..Default::default()

@@ -144,7 +144,8 @@ async fn submit(
 async fn poll_catalog(State(app): State<App>, Query(s): Query<PollParams>) -> Response {
     let wait = Duration::from_millis(s.wait_ms.min(LONG_POLL_MS_MAX));
     let update = app.node.poll_catalog(s.epoch, wait).await;
-    let (supported, format) = (s.format.unwrap_or(FIRST_FORMAT), app.node.catalog_format());
+    let supported = s.format.unwrap_or(FIRST_FORMAT);
+    let format = app.node.catalog_format();
     if supported >= format {
         return respond(update);
     }

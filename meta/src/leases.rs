@@ -129,7 +129,8 @@ mod tests {
             format: 0,
         };
         let registered = BTreeMap::from([(1, one.clone()), (2, one)]);
-        let (start, limit) = (Instant::now(), Duration::from_secs(30));
+        let start = Instant::now();
+        let limit = Duration::from_secs(30);
         let at = |s| start + Duration::from_secs(s);
         let mut l = Leases::default();
         assert!(l.overdue(&registered, at(0), limit).is_empty());

@@ -269,7 +269,8 @@ impl MetaNode {
                 }
                 Err(e) => return Err(e),
                 Ok(WriteAttempt::TimedOut) => {
-                    (maybe_done, why) = (true, "a majority of the nodes is not responding".into());
+                    maybe_done = true;
+                    why = "a majority of the nodes is not responding".into();
                 }
             }
             if let Some(address) = to {
@@ -283,7 +284,10 @@ impl MetaNode {
                     Err(HttpError::Refused(MetaError::Unavailable(e))) => why = e,
                     Err(HttpError::Refused(e @ MetaError::Unauthorized)) => return Err(e),
                     Err(e @ HttpError::NotSent { .. }) => why = e.to_string(),
-                    Err(e) => (maybe_done, why) = (true, e.to_string()),
+                    Err(e) => {
+                        maybe_done = true;
+                        why = e.to_string();
+                    }
                 }
             }
             if Instant::now() > until {
@@ -548,7 +552,8 @@ impl MetaService for MetaNode {
         change: Change,
         expected_epoch: Option<u64>,
     ) -> BoxFuture<Result<ChangeResult, MetaError>> {
-        let (node, p) = (self.clone(), proposal(who, change, expected_epoch));
+        let node = self.clone();
+        let p = proposal(who, change, expected_epoch);
         Box::pin(async move { accepted(node.commit_proposal(p?, true).await?) })
     }
 

@@ -29,7 +29,8 @@ async fn ready(State(node): State<MetaNode>) -> (StatusCode, String) {
 
 async fn metrics(State(node): State<MetaNode>, headers: HeaderMap) -> Response {
     let is_ready = node.readiness().await.is_ok();
-    let (view, info) = (node.view(), node.own_info());
+    let view = node.view();
+    let info = node.own_info();
     let mut registry = Registry::with_prefix("shardwright_meta");
     let mut gauge = |name: &str, help: &str, value: u64| {
         let value = i64::try_from(value).unwrap_or(i64::MAX);

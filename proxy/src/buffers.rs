@@ -106,7 +106,9 @@ mod tests {
     fn the_largest_buffer_is_refused_first_and_all_memory_is_released() {
         let budget = BufferBudget::new(10 << 20);
         let share = || BufferShare::of(budget.clone());
-        let (mut large, mut larger, mut small) = (share(), share(), share());
+        let mut large = share();
+        let mut larger = share();
+        let mut small = share();
         assert!(large.grow_to(UNCOUNTED_BYTES) && budget.used() == 0);
         assert!(large.grow_to(4 << 20) && !larger.grow_to(6 << 20));
         assert!(larger.grow_to(2 << 20) && small.grow_to(1 << 20));

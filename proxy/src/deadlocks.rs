@@ -130,7 +130,8 @@ impl Detector {
             .collect();
         let snapshot = WaitSnapshot { statements, waits };
         let confirmed = snapshot.unchanged_since(&before);
-        let (victims, earlier) = (confirmed.victims(), std::mem::take(&mut self.victims));
+        let victims = confirmed.victims();
+        let earlier = std::mem::take(&mut self.victims);
         for &victim in &victims {
             // The sessions are described before the victim moves on to its next statement.
             if !earlier.contains(&victim) {
@@ -192,7 +193,8 @@ impl Detector {
     }
 
     async fn kill_victim(&self, victim: StatementId, number: Option<u16>, own: u64) {
-        let (proxy, number_there) = (victim.proxy, victim.number);
+        let proxy = victim.proxy;
+        let number_there = victim.number;
         let request = AbortVictim {
             proxy,
             number: number_there,

@@ -127,7 +127,8 @@ impl<'a> Run<'a> {
     /// is dropped.
     pub(crate) fn track_catalog_use(&self, s: &Session) -> EpochGuard {
         let info = &s.client.info;
-        let (epoch, mentions) = (self.catalog.epoch, &self.plan.mentions);
+        let epoch = self.catalog.epoch;
+        let mentions = &self.plan.mentions;
         s.worker
             .in_use
             .begin(epoch, info.id, info.since_ms(), mentions)
@@ -137,7 +138,8 @@ impl<'a> Run<'a> {
     pub(crate) fn route_context(&self, s: &Session) -> RouteContext<'a> {
         let locked = s.branches.locked().count();
         let params: &[ParamRef<'_>] = self.bound.map_or(&[], |b| &b.refs);
-        let (client, flags) = (&s.client, self.plan.flags);
+        let client = &s.client;
+        let flags = self.plan.flags;
         let mut args = client.args(&self.plan.text_keys, self.text, &self.lexed.tokens, params);
         args.context = client.settings.value_context(&s.worker, flags.clock);
         RouteContext {

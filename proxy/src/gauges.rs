@@ -51,7 +51,8 @@ impl Default for ProxyGauges {
         let recovered: Counter = Counter::default();
         let help = "Branches resolved by this proxy's recovery";
         registry.register("recovered_branches", help, recovered.clone());
-        let (connections, waiting) = (Family::default(), Family::default());
+        let connections = Family::default();
+        let waiting = Family::default();
         let help = "Pooled shard connections, by shard and state";
         registry.register("pool_connections", help, connections.clone());
         let help = "Statements waiting for a shard connection, by shard";

@@ -146,7 +146,8 @@ async fn serve(
 }
 
 async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
-    let (peer, _counted) = (arrival.peer, arrival.counted);
+    let peer = arrival.peer;
+    let _counted = arrival.counted;
     let Ok(mut stream) = TcpStream::from_std(arrival.stream) else {
         return;
     };

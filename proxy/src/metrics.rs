@@ -78,7 +78,8 @@ impl Builder {
     fn one(&mut self, name: &'static str, meaning: &'static str) -> Counter {
         let counter = Counter::default();
         self.registry.register(name, meaning, counter.clone());
-        let (name, row) = (name.to_string(), counter.clone());
+        let name = name.to_string();
+        let row = counter.clone();
         self.rows.push(Row {
             name,
             meaning,

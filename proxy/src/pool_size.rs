@@ -63,7 +63,8 @@ impl Shared {
         shard: catalog::ShardId,
         health: &InstanceHealth,
     ) -> PoolLimits {
-        let (catalog, server) = (self.meta.watch().borrow().clone(), health.detail());
+        let catalog = self.meta.watch().borrow().clone();
+        let server = health.detail();
         let mut max_connections = server.defaults.max_connections();
         // Every connection to a PostgreSQL shard has one to the dialect shard.
         if catalog

@@ -72,7 +72,8 @@ impl ReadersByLevel {
         let database = level.database().filter(|_| exists(catalog, &level))?.into();
         let mut all = self.0.borrow_mut();
         let readers = all.entry(level).or_insert_with_key(|level| {
-            let (level, by) = (level.clone(), Cell::new(ReadBy::NoAccount));
+            let level = level.clone();
+            let by = Cell::new(ReadBy::NoAccount);
             Rc::new(Readers {
                 database,
                 level,

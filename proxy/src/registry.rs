@@ -113,7 +113,8 @@ impl Registry {
 
     /// Returns the sessions whose command has run for at least `age_ms`.
     pub(crate) fn running_for(&self, age_ms: u64) -> Vec<Arc<SessionInfo>> {
-        let (now_ms, sessions) = (self.now_ms(), self.sessions());
+        let now_ms = self.now_ms();
+        let sessions = self.sessions();
         let is_old =
             |s: &&Arc<SessionInfo>| s.idle_ms(now_ms).is_none() && s.since_ms() + age_ms <= now_ms;
         sessions.by_id.values().filter(is_old).cloned().collect()
@@ -271,7 +272,9 @@ mod tests {
     #[test]
     fn the_session_limit_applies_per_user() {
         let r = Registry::new(10.into());
-        let (a, b, c) = (enter(&r), enter(&r), enter(&r));
+        let a = enter(&r);
+        let b = enter(&r);
+        let c = enter(&r);
         let admits = |e: &SessionRegistration, user, max| r.try_assign_user(&e.info, user, max);
         assert!(admits(&a, "app", 2) && admits(&b, "app", 2));
         assert!(!admits(&c, "app", 2) && admits(&c, "other", 2));

@@ -164,7 +164,8 @@ impl ReshardedTables {
     /// Builds the set for a newer catalog.
     pub(crate) fn next(&self, catalog: &Catalog) -> ReshardedTables {
         let epoch = catalog.epoch;
-        let (now, mut altered) = (Instant::now(), self.altered.clone());
+        let now = Instant::now();
+        let mut altered = self.altered.clone();
         altered.retain(|name, seen| now - *seen < ALTERED_FOR && catalog.tables.contains_key(name));
         let staged = catalog.jobs.values().flat_map(Job::staged_tables);
         altered.extend(staged.map(|name| (name.clone(), now)));

@@ -120,7 +120,8 @@ impl Shared {
 
     /// Finds the shard whose latest deadlock rolled back a thread of the victim.
     async fn server_deadlock(&self, victim: &DeadlockVictim) -> Option<(String, ServerDeadlock)> {
-        let (shards, connections) = (self.shards(), sampling::Connections::default());
+        let shards = self.shards();
+        let connections = sampling::Connections::default();
         for (name, thread) in &victim.threads {
             let login = &shards.get(name)?.login;
             if !budget::admit(OptionalWork::DeadlockHistory, &[login.address()]) && !self.is_quiet()
@@ -187,7 +188,8 @@ impl Sampler {
 
     /// Lists the statements that are due, and forgets those that have ended.
     fn due(&mut self) -> Vec<Candidate> {
-        let (registry, slow) = (&self.shared.registry, &self.shared.statistics.slow);
+        let registry = &self.shared.registry;
+        let slow = &self.shared.statistics.slow;
         let sessions = registry.running_for(AGE_MS_MIN.max(slow.lowest_threshold_ms() / 2));
         let mut threads: BTreeMap<u32, Vec<_>> =
             sessions.iter().map(|s| (s.id, Vec::new())).collect();
@@ -203,10 +205,8 @@ impl Sampler {
         }
         let now_ms = registry.now_ms();
         let candidate = |session: Arc<SessionInfo>| {
-            let (age_ms, number) = (
-                now_ms.saturating_sub(session.since_ms()),
-                session.command_number(),
-            );
+            let age_ms = now_ms.saturating_sub(session.since_ms());
+            let number = session.command_number();
             let known = self
                 .schedules
                 .get(&session.id)
@@ -237,9 +237,11 @@ impl Sampler {
         schedule.samples += 1;
         schedule.due_ms = age_ms + age_ms.min(INTERVAL_MS.max(age_ms / 4));
         self.schedules.insert(session.id, schedule);
-        let (shared, prober) = (self.shared.clone(), self.prober.clone());
+        let shared = self.shared.clone();
+        let prober = self.prober.clone();
         self.tasks.spawn_local(supervisor::inherit(async move {
-            let (now, catalog) = (Instant::now(), shared.catalog());
+            let now = Instant::now();
+            let catalog = shared.catalog();
             let began = now
                 .checked_sub(Duration::from_millis(age_ms))
                 .unwrap_or(now);

@@ -126,7 +126,9 @@ fn start_workers(
 impl Proxy {
     /// Starts the workers; clients can connect when this returns.
     pub fn start(parts: ProxyParts) -> Result<Proxy, StartError> {
-        let (config, peers, users) = (parts.config, parts.peers, parts.users);
+        let config = parts.config;
+        let peers = parts.peers;
+        let users = parts.users;
         let listen = config.listen;
         check_exposure(listen, parts.tls.is_some(), &users)?;
         let workers = workers(&config);

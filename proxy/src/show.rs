@@ -42,7 +42,8 @@ pub(crate) fn send_result(
     set: &ResultSet<impl AsRef<[u8]>>,
     run: Run<'_>,
 ) -> Outcome {
-    let (caps, status) = (s.io.capabilities, s.status() | run.more);
+    let caps = s.io.capabilities;
+    let status = s.status() | run.more;
     s.io.put_packets(|out, seq| set.encode(out, seq, caps, status, run.format()));
     Outcome {
         found_rows: Some(set.rows.len() as u64),

@@ -202,13 +202,15 @@ impl Statistics {
     }
 
     pub(crate) fn add_marker(&self, marker: Marker) {
-        let (at_ms, mut event) = (marker.at_ms, Interval::default());
+        let at_ms = marker.at_ms;
+        let mut event = Interval::default();
         event.summary.markers.push(marker);
         self.add_event(at_ms, event);
     }
 
     pub(crate) fn add_deadlock(&self, deadlock: Deadlock) {
-        let (at_ms, mut event) = (deadlock.at_ms, Interval::default());
+        let at_ms = deadlock.at_ms;
+        let mut event = Interval::default();
         event.deadlocks.push(deadlock);
         self.add_event(at_ms, event);
     }
@@ -346,7 +348,8 @@ impl Statistics {
                 clock::now_ms().saturating_sub(registry.now_ms()),
                 Ordering::Relaxed,
             );
-            let (totals, sessions) = (self.totals(), registry.count() as u64);
+            let totals = self.totals();
+            let sessions = registry.count() as u64;
             lock(&self.seconds).note(at_s, totals, sessions);
             supervisor::succeeded();
         }

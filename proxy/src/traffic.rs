@@ -132,7 +132,8 @@ impl TrafficRules {
     pub(crate) fn admit(&self, s: &IncomingStatement<'_>) -> Result<Vec<Admitted>, ClientError> {
         let mut admitted = Vec::new();
         for c in self.0.iter().filter(|c| c.matches(s)) {
-            let (rule, state) = (&c.rule, &c.state);
+            let rule = &c.rule;
+            let state = &c.state;
             let refused = match (rule.concurrency_max, rule.qps_max) {
                 (None, None) => Some(Limit::Refused),
                 (concurrency_max, qps_max) => {
@@ -176,14 +177,12 @@ impl CompiledRule {
     }
 
     fn error(&self, limit: Limit) -> ClientError {
-        let (rule, reason) = (
-            self.number,
-            if self.rule.reason.is_empty() {
-                NO_REASON.to_string()
-            } else {
-                self.rule.reason.clone()
-            },
-        );
+        let rule = self.number;
+        let reason = if self.rule.reason.is_empty() {
+            NO_REASON.to_string()
+        } else {
+            self.rule.reason.clone()
+        };
         match limit {
             Limit::Refused => TrafficError::BlockedByRule { rule, reason }.into(),
             Limit::Running(max) => TrafficError::ConcurrencyLimit { rule, max, reason }.into(),

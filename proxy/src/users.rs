@@ -58,7 +58,8 @@ pub enum Verdict {
 impl LoginUser {
     /// Builds a login user from a catalog user.
     fn from_catalog(key: &str, user: &catalog::User) -> Result<LoginUser, BadVerifier> {
-        let (UserName { name, host }, password) = (user.name(key), user.password.0.clone());
+        let UserName { name, host } = user.name(key);
+        let password = user.password.0.clone();
         Ok(LoginUser {
             key: key.to_string(),
             host: Some(host),

@@ -329,7 +329,8 @@ impl Worker {
 
     /// Publishes the worker's thread-local counts for metrics.
     fn publish_counts(&self) {
-        let (m, mut plans) = (&self.shared.metrics, self.plans.borrow_mut());
+        let m = &self.shared.metrics;
+        let mut plans = self.plans.borrow_mut();
         m.plan_cache_hits.inc_by(std::mem::take(&mut plans.hits));
         let misses = std::mem::take(&mut plans.misses);
         m.plan_cache_misses.inc_by(misses);

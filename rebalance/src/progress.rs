@@ -164,7 +164,8 @@ impl ProgressReporter {
         // The rollback window has no backfill, and keeps the row counts from before cutover.
         if shared.checkpoint.serving == Layout::Old || self.now.borrow().tables.is_empty() {
             self.count_rows(shared, streams).await;
-            let (mut now, totals) = (self.now.borrow_mut(), self.totals.borrow());
+            let mut now = self.now.borrow_mut();
+            let totals = self.totals.borrow();
             let known = std::mem::take(&mut now.tables);
             let tables = shared.tables.iter().enumerate().map(|(n, t)| {
                 let copied = copied.get(&n).copied().unwrap_or(0);

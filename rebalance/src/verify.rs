@@ -47,7 +47,8 @@ impl Verifier {
         low: Option<&[Literal]>,
     ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
         let shared = self.shared.clone();
-        let (table, mut high) = (&shared.tables[n], None);
+        let table = &shared.tables[n];
+        let mut high = None;
         let serving = shared.serving(table);
         for source in &table.sources {
             high = chunk_end(
@@ -80,12 +81,15 @@ impl Verifier {
         low: Option<&[Literal]>,
     ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
         let shared = self.shared.clone();
-        let (table, key) = (&shared.tables[n], &shared.tables[n].key);
+        let table = &shared.tables[n];
+        let key = &shared.tables[n].key;
         let (shard, name) = match side.checked_sub(table.sources.len()) {
             None => (table.sources[side], shared.serving(table)),
             Some(target) => (table.targets[target], table.shadow_sql()),
         };
-        let (list, after, order) = (key.select_list(), key.between(low, None), key.order());
+        let list = key.select_list();
+        let after = key.between(low, None);
+        let order = key.order();
         let sql =
             format!("SELECT {list} FROM {name} WHERE {after} ORDER BY {order} LIMIT {CHUNK_ROWS}");
         let rows = self.conns.on(shard).await?.run(&sql).await?.text_rows()?;
@@ -168,7 +172,8 @@ impl VerifyPass {
             self.mismatches = verifier.recheck(&self.mismatches).await?;
             return Ok(PassProgress::Partial(self.table, 0));
         }
-        let (table, low) = (&verifier.shared.tables[self.table], self.low.as_deref());
+        let table = &verifier.shared.tables[self.table];
+        let low = self.low.as_deref();
         let is_listed = table
             .conversion
             .as_ref()
@@ -191,7 +196,9 @@ impl VerifyPass {
         if high.is_none() && has_more_sides {
             self.side += 1;
         } else if high.is_none() {
-            (self.table, self.side, self.chunks) = (self.table + 1, 0, 0);
+            self.table = self.table + 1;
+            self.side = 0;
+            self.chunks = 0;
         }
         self.low = high;
         Ok(done)

@@ -326,7 +326,10 @@ fn statement_flags(
         Statement::Query => flags.may_show_sizes = names.information_schema,
         Statement::Insert(_) | Statement::Update | Statement::Delete => flags.changes_rows = true,
         Statement::Call | Statement::Other => flags.runs_statements = true,
-        Statement::Load(load) => (flags.loads, flags.loads_local_file) = (true, load.local),
+        Statement::Load(load) => {
+            flags.loads = true;
+            flags.loads_local_file = load.local;
+        }
         _ => {}
     }
     flags

@@ -368,7 +368,8 @@ fn statements() -> Vec<String> {
 #[test]
 fn excerpts_parse_to_the_same_tree() {
     let catalog = shop();
-    let (mode, flavor) = (LexMode::default(), Flavor::default());
+    let mode = LexMode::default();
+    let flavor = Flavor::default();
     let parse = |text: &str| {
         let l = Lexed::new(text.as_bytes(), mode, flavor).unwrap();
         match sql::parse::parse(text.as_bytes(), &l.tokens, mode).map(|p| *p.ast) {
@@ -376,7 +377,8 @@ fn excerpts_parse_to_the_same_tree() {
             other => panic!("{text}: {other:?}"),
         }
     };
-    let (mut places, mut lost) = (0, Vec::new());
+    let mut places = 0;
+    let mut lost = Vec::new();
     for sql in statements() {
         let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
         let Ok(parsed) = sql::parse::parse(sql.as_bytes(), &l.tokens, mode) else {

@@ -229,10 +229,8 @@ impl ManagementConn {
         if !self.has_grants() {
             return Ok(());
         }
-        let (level, databases) = (
-            GrantLevel::Database(database.to_string()),
-            [database.to_string()].into(),
-        );
+        let level = GrantLevel::Database(database.to_string());
+        let databases = [database.to_string()].into();
         for name in self.list().await? {
             let grants = Grants::from_iter([(GrantLevel::Global, name.everywhere)]);
             let privileges = server_grants(name.id, &grants, &databases).at(&level);
@@ -271,7 +269,8 @@ impl ManagementConn {
         let has_all =
             |n: &AccountName| n.id == AccountId::OWN || n.everywhere == PrivilegeSet::OF_DATABASES;
         for name in self.list().await?.into_iter().filter(has_all) {
-            let (on, from) = (pattern(database), account(name));
+            let on = pattern(database);
+            let from = account(name);
             let sql = format!("REVOKE ALL PRIVILEGES ON {on}.* FROM {from}");
             match self.conn.run_write(&sql).await {
                 // The grant or the account does not exist.

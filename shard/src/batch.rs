@@ -187,7 +187,8 @@ impl Batch {
 
     /// Completes the current row, whose values total `bytes`.
     pub fn end_row(&mut self, bytes: usize) {
-        (self.rows, self.bytes) = (self.rows + 1, self.bytes + bytes);
+        self.rows = self.rows + 1;
+        self.bytes = self.bytes + bytes;
     }
 
     /// Returns the parameter list, for appending parameters that follow the rows.
@@ -239,7 +240,9 @@ impl Batch {
     /// Discards the unsent rows.
     pub fn clear(&mut self) {
         self.params = ParamList::default();
-        (self.rows, self.bytes, self.values) = (0, 0, 0);
+        self.rows = 0;
+        self.bytes = 0;
+        self.values = 0;
         self.expressions.clear();
     }
 

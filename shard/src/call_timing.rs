@@ -220,7 +220,8 @@ mod tests {
 
     #[test]
     fn time_in_which_a_response_lay_unread_does_not_count() {
-        let (calls, second) = (Rc::new(ShardCalls::default()), Duration::from_secs(1));
+        let calls = Rc::new(ShardCalls::default());
+        let second = Duration::from_secs(1);
         for (shard, unread) in [(1, Duration::ZERO), (2, 1_000 * second)] {
             let mut timer = CallTimer::new(calls.clone(), shard, 0);
             timer.started = Some(Instant::now() - second);

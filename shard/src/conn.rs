@@ -166,7 +166,9 @@ impl ServerConn {
         if login.term.is_marked() {
             conn.verify_term_marker().await?;
         }
-        let (host, port, version) = (&login.host, login.port, conn.version.clone());
+        let host = &login.host;
+        let port = login.port;
+        let version = conn.version.clone();
         if conn.tracks_all_variables && tracked_variables::list_of(host, port, &version).is_none() {
             let list = conn
                 .run_internal("SELECT @@session_track_system_variables")
@@ -293,7 +295,8 @@ impl ServerConn {
     /// Marks the connection dirty and returns a protocol-violation error.
     pub fn broken(&mut self, what: impl std::fmt::Display) -> ShardError {
         self.dirty = true;
-        let (shard, what) = (self.shard.to_string(), what.to_string());
+        let shard = self.shard.to_string();
+        let what = what.to_string();
         AvailabilityError::ProtocolViolation { shard, what }.into()
     }
 

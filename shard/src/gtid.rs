@@ -136,7 +136,8 @@ impl GtidSet {
                 self.insert(Origin::MariaDb { domain, server }, (0, sequence));
             }
             BinlogGtid::MySql { uuid, sequence } => {
-                let (mut uuid, tag) = (format!("{uuid:032x}"), String::new());
+                let mut uuid = format!("{uuid:032x}");
+                let tag = String::new();
                 for at in [20, 16, 12, 8] {
                     uuid.insert(at, '-');
                 }
@@ -185,7 +186,8 @@ impl GtidSet {
         let Some((uuid, intervals)) = text.split_once(':') else {
             let (domain, rest) = text.split_once('-')?;
             let (server, sequence) = rest.split_once('-')?;
-            let (domain, server) = (domain.parse().ok()?, server.parse().ok()?);
+            let domain = domain.parse().ok()?;
+            let server = server.parse().ok()?;
             let range = (0, sequence.parse().ok()?);
             self.insert(Origin::MariaDb { domain, server }, range);
             return Some(());
@@ -206,7 +208,8 @@ impl GtidSet {
             }
             let (first, last) = part.split_once('-').unwrap_or((part, part));
             let range = Some((first.parse().ok()?, last.parse().ok()?)).filter(|(a, b)| a <= b)?;
-            let (uuid, tag) = (uuid.to_ascii_lowercase(), tag.to_string());
+            let uuid = uuid.to_ascii_lowercase();
+            let tag = tag.to_string();
             self.insert(Origin::MySql { uuid, tag }, range);
         }
         Some(())
@@ -315,7 +318,8 @@ mod tests {
         });
         assert_eq!(set.to_string(), "0-2-10,1-1-2");
         let mut set: GtidSet = "003dcf61-034f-11f2-8bef-02fc00000001:1-3".parse().unwrap();
-        let (uuid, sequence) = (0x003d_cf61_034f_11f2_8bef_02fc_0000_0001, 4);
+        let uuid = 0x003d_cf61_034f_11f2_8bef_02fc_0000_0001;
+        let sequence = 4;
         set.advance(BinlogGtid::MySql { uuid, sequence });
         assert_eq!(set.uuid_ranges().unwrap(), [(uuid, &[(1, 4)][..])]);
     }

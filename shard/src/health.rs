@@ -153,10 +153,8 @@ impl InstanceHealth {
     }
 
     fn note_check(&self, took: Duration) {
-        let (took, before) = (
-            took.as_micros() as u64,
-            self.check_us.load(Ordering::Relaxed),
-        );
+        let took = took.as_micros() as u64;
+        let before = self.check_us.load(Ordering::Relaxed);
         let faded = before - before / 4 + took / 4;
         self.check_us.store(faded.max(took), Ordering::Relaxed);
     }
@@ -184,7 +182,8 @@ impl InstanceHealth {
         kind: &ServerKind,
         down_after: Duration,
     ) {
-        let (started, connected) = (Instant::now(), conn.is_some());
+        let started = Instant::now();
+        let connected = conn.is_some();
         let limit = login.timeouts.connect;
         let result = match tokio::time::timeout(limit, probe(self, login, conn)).await {
             Ok(result) => result.map_err(|e| e.to_string()),
@@ -278,7 +277,8 @@ async fn keep_checking(
     kind: &ServerKind,
     timing: HealthTiming,
 ) {
-    let (mut conn, mut pause) = (None, timing.interval);
+    let mut conn = None;
+    let mut pause = timing.interval;
     loop {
         tokio::time::sleep(pause).await;
         let Some(health) = health.upgrade().filter(|_| !login.term.has_ended()) else {
@@ -369,7 +369,9 @@ mod tests {
 
     #[tokio::test]
     async fn instance_is_marked_down_after_repeated_failures() {
-        let (health, login, kind) = (InstanceHealth::default(), login(), ServerKind::default());
+        let health = InstanceHealth::default();
+        let login = login();
+        let kind = ServerKind::default();
         let mut followed = health.follow();
         let long = Duration::from_secs(60);
         // Nothing listens on that port.

@@ -234,7 +234,8 @@ impl Login {
         let tcp = TcpStream::connect((&*self.host, self.port)).await;
         let tcp = tcp.map_err(|e| self.unreachable(e))?;
         tcp.set_nodelay(true).map_err(|e| self.unreachable(e))?;
-        let (keepalive, unacknowledged) = (self.timeouts.keepalive, self.timeouts.unacknowledged);
+        let keepalive = self.timeouts.keepalive;
+        let unacknowledged = self.timeouts.unacknowledged;
         crate::net::enable_keepalive(&tcp, keepalive, unacknowledged)
             .map_err(|e| self.unreachable(e))?;
         let mut wire = Wire {
@@ -276,7 +277,8 @@ impl Login {
             seq: 1,
         };
         let Challenge { plugin, nonce } = &earlier.challenge;
-        let (mut out, auth) = (Vec::new(), self.scramble(plugin, nonce));
+        let mut out = Vec::new();
+        let auth = self.scramble(plugin, nonce);
         change_user::put(&mut out, &self.user, &auth, COLLATION, plugin);
         wire.send(self, &out).await?;
         let challenge = self.authenticate(&mut wire, earlier.challenge).await?;
@@ -365,7 +367,8 @@ impl Login {
                         let why = format!("unsupported authentication plugin {}", switch.plugin);
                         return Err(self.account_refused(why));
                     }
-                    (plugin, nonce) = (switch.plugin, switch.nonce);
+                    plugin = switch.plugin;
+                    nonce = switch.nonce;
                     let response = self.scramble(&plugin, &nonce);
                     wire.write(self, &response).await?;
                 }

@@ -52,7 +52,8 @@ impl NameCase {
         shards: impl Iterator<Item = &'a str>,
         lower_case: bool,
     ) -> bool {
-        let (seen, mut shards) = (&mut self.known().seen, shards.peekable());
+        let seen = &mut self.known().seen;
+        let mut shards = shards.peekable();
         let differs =
             |(has, at): &(bool, Instant)| *has != lower_case && at.elapsed() < OBSERVATION_TTL;
         let all = shards.peek().is_some() && shards.all(|s| seen.get(s).is_some_and(differs));

@@ -116,7 +116,8 @@ fn received_ago(socket: &TcpStream) -> Option<Duration> {
     // SAFETY: `tcp_info` consists of integers, and the kernel writes at most `length` bytes to it.
     let (status, info) = unsafe {
         let mut info: libc::tcp_info = std::mem::zeroed();
-        let (fd, to) = (socket.as_raw_fd(), (&raw mut info).cast());
+        let fd = socket.as_raw_fd();
+        let to = (&raw mut info).cast();
         (
             libc::getsockopt(fd, libc::IPPROTO_TCP, libc::TCP_INFO, to, &mut length),
             info,

@@ -140,7 +140,8 @@ impl ShardPool {
         limits: impl Fn(&InstanceHealth) -> PoolLimits + 'static,
         wake: impl Fn() + 'static,
     ) {
-        let (pool, mut status) = (Rc::downgrade(self), self.health.follow());
+        let pool = Rc::downgrade(self);
+        let mut status = self.health.follow();
         let mut eviction = self.health.evictions();
         let follow = async move || {
             while status.changed().await.is_ok() {
@@ -204,7 +205,8 @@ impl ShardPool {
 
     fn down(&self) -> Option<ShardError> {
         self.health.is_down().then(|| {
-            let (shard, why) = (self.login.shard.to_string(), self.health.detail().error);
+            let shard = self.login.shard.to_string();
+            let why = self.health.detail().error;
             AvailabilityError::Down { shard, why }.into()
         })
     }
@@ -282,8 +284,10 @@ impl ShardPool {
         class: ConnClass,
         earlier: Option<Box<ServerConn>>,
     ) -> Result<ServerConn, ShardError> {
-        let (fresh, prepared_max) = (self.fresh.clone(), self.limits().prepared_max);
-        let (account, started) = (class.account, Instant::now());
+        let fresh = self.fresh.clone();
+        let prepared_max = self.limits().prepared_max;
+        let account = class.account;
+        let started = Instant::now();
         let login = self.login.with_account(account);
         // On MySQL, an active role survives COM_CHANGE_USER.
         let fits = |c: &ServerConn| {
@@ -318,7 +322,8 @@ impl ShardPool {
         profile: &Profile,
         priority: Priority,
     ) -> Result<Lease, ShardError> {
-        let (started, ended) = (Instant::now(), self.ended.get());
+        let started = Instant::now();
+        let ended = self.ended.get();
         let receiver = {
             let mut slots = self.slots.borrow_mut();
             // While the pool is stuck, admit one waiter only; it is served first when a slot frees up.

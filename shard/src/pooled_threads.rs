@@ -46,7 +46,8 @@ pub(crate) struct ThreadEntry(u64, Arc<PooledThread>);
 impl ThreadEntry {
     pub(crate) fn new(login: Login, id: u32) -> Self {
         static SERIAL: AtomicU64 = AtomicU64::new(0);
-        let (serial, session) = (SERIAL.fetch_add(1, Ordering::Relaxed), AtomicU32::new(0));
+        let serial = SERIAL.fetch_add(1, Ordering::Relaxed);
+        let session = AtomicU32::new(0);
         let thread = Arc::new(PooledThread { login, id, session });
         pooled().insert(serial, thread.clone());
         Self(serial, thread)

@@ -34,7 +34,9 @@ impl ReplicaHandles {
         let health = known.and_then(|(_, health)| health.upgrade());
         let health = health.unwrap_or_else(|| {
             let health = Arc::default();
-            let (weak, login, primary) = (Arc::downgrade(&health), login.clone(), primary.clone());
+            let weak = Arc::downgrade(&health);
+            let login = login.clone();
+            let primary = primary.clone();
             all.insert(replica.id, (login.clone(), weak.clone()));
             let checks = async move || keep_checking(&weak, &login, &primary).await;
             supervisor::spawn_local("replica_health_check", checks);
@@ -59,7 +61,8 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login, primary: &S
             return health.replaced();
         }
         // A replica's settings must match its primary's, but must never get a primary marked down.
-        let (kind, defaults) = (ServerKind::default(), primary.health.detail().defaults);
+        let kind = ServerKind::default();
+        let defaults = primary.health.detail().defaults;
         kind.name_case().follow(defaults.has_lower_case_names());
         let _ = kind.admit_defaults(&primary.login.shard, &defaults);
         health.check(login, &mut conn, &kind, Duration::ZERO).await;

@@ -238,7 +238,8 @@ impl RowStream {
         cx: &mut Context<'_>,
         conn: &mut ServerConn,
     ) -> Poll<Result<(), ShardError>> {
-        let (buf, all) = (&mut self.buf, &mut self.bytes);
+        let buf = &mut self.buf;
+        let all = &mut self.bytes;
         conn.poll_read_with(cx, |bytes| {
             buf.extend_from_slice(bytes);
             *all += bytes.len();

@@ -18,7 +18,8 @@ impl ServerConn {
     ) -> Result<(), E> {
         self.put_query(text.as_bytes()).await?;
         let mut framer = Framer::new(Expect::Result, self.class.deprecate_eof);
-        let (mut bytes, mut head) = (Vec::new(), Head::default());
+        let mut bytes = Vec::new();
+        let mut head = Head::default();
         poll_fn(|cx| self.poll_flush(cx)).await?;
         while !framer.is_done() {
             let step = framer.step(&mut self.carry);

@@ -97,7 +97,8 @@ mod tests {
 
     #[test]
     fn the_first_server_decides() {
-        let (kind, other) = (ServerKind::default(), Flavor::from_version("8.0.36"));
+        let kind = ServerKind::default();
+        let other = Flavor::from_version("8.0.36");
         kind.admit(Flavor::default()).unwrap();
         let why = kind.clone().admit(other).unwrap_err();
         assert!(why.starts_with("it is a MySQL server"), "{why}");

@@ -68,7 +68,8 @@ pub(crate) async fn create(proxy: SocketAddr, print_line: fn(&str)) -> Result<()
     let shards = conn.run("SHOW SHARDS").await.map_err(text)?;
     let shards = shards.text_rows()?;
     let name = |r: Option<&Vec<String>>| r.and_then(|r| r.first().cloned()).unwrap_or_default();
-    let (first, last) = (name(shards.first()), name(shards.last()));
+    let first = name(shards.first());
+    let last = name(shards.last());
     conn.run("CREATE DATABASE shop").await.map_err(text)?;
     conn.run("USE shop").await.map_err(text)?;
     for sql in TABLES.iter().chain(&ROWS) {

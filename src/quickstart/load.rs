@@ -107,7 +107,9 @@ async fn fill_large_tables(proxy: SocketAddr) -> Result<()> {
     let review = |id: u64| format!("({id}, 'SKU-{:06}', {})", id % 5_000 + 1, id % 3 + 3);
     fill(&mut conn, "reviews", 20_000, review).await?;
     let message = |id: u64| {
-        let (sender, topic, score) = (id % 32 + 1, id / 32 % 8, id * 7_919 % 10_007);
+        let sender = id % 32 + 1;
+        let topic = id / 32 % 8;
+        let score = id * 7_919 % 10_007;
         format!("({sender}, {id}, {topic}, {score}, REPEAT('Hello you.', 40))")
     };
     fill(&mut conn, "messages", MESSAGES, message).await
@@ -138,7 +140,9 @@ async fn run_steady(proxy: SocketAddr) -> Result<()> {
     for round in 0..u64::MAX {
         // 37 and WALLETS are coprime, so every wallet has its turn.
         let id = round % WALLETS * 37 % WALLETS + 1;
-        let (user, other, message) = (id % 8 + 1, id % WALLETS + 1, round % MESSAGES + 1);
+        let user = id % 8 + 1;
+        let other = id % WALLETS + 1;
+        let message = round % MESSAGES + 1;
         for sql in [
             format!("SELECT name, city_id FROM users WHERE id = {user}"),
             format!("SELECT id, total FROM orders WHERE user_id = {user}"),
@@ -175,7 +179,8 @@ async fn run_problems(proxy: SocketAddr) {
 }
 
 async fn cycle_problems(proxy: SocketAddr) -> Result<()> {
-    let (mut first, mut second) = (connect(proxy).await?, connect(proxy).await?);
+    let mut first = connect(proxy).await?;
+    let mut second = connect(proxy).await?;
     // The first cycle has no pauses, so that the dashboard soon shows every problem.
     let mut pause = Duration::ZERO;
     loop {
@@ -209,7 +214,8 @@ async fn lock_wait(blocker: &mut ServerConn, waiter: &mut ServerConn) -> Result<
 /// Updates two rows in opposite order in two transactions.
 async fn deadlock(first: &mut ServerConn, second: &mut ServerConn) -> Result<()> {
     let update = |id: u64| format!("UPDATE wallets SET points = points + 1 WHERE id = {id}");
-    let (one, other) = (update(WALLETS + 2), update(WALLETS + 3));
+    let one = update(WALLETS + 2);
+    let other = update(WALLETS + 3);
     first.run("BEGIN").await?;
     first.run(&one).await?;
     second.run("BEGIN").await?;

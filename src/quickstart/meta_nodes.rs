@@ -94,7 +94,8 @@ fn spawn(exe: &Path, args: &[String], node_dir: &Path) -> Result<Child> {
         .process_group(0)
         .spawn()?;
     // Write and rename, so that readers never see a partial PID.
-    let (pid, new) = (node_dir.join("pid"), node_dir.join("pid.new"));
+    let pid = node_dir.join("pid");
+    let new = node_dir.join("pid.new");
     std::fs::write(&new, child.id().to_string())
         .and_then(|()| std::fs::rename(&new, &pid))
         .map_err(|e| anyhow!("{}: {e}", pid.display()))?;

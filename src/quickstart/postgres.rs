@@ -127,7 +127,8 @@ fn run(mut command: Command, input: &str, what: &str) -> Result<()> {
 
 /// Creates a data directory with the management account and its database. The superuser has its password.
 fn install(dir: &Path, server: &Path) -> Result<()> {
-    let (password_file, staged) = (dir.join(PASSWORD_FILE), server.join("new"));
+    let password_file = dir.join(PASSWORD_FILE);
+    let staged = server.join("new");
     let password = token::read_or_create(&password_file)?;
     if staged.exists() {
         std::fs::remove_dir_all(&staged)?;
@@ -184,7 +185,8 @@ pub(super) fn start(dir: &Path, count: u16, print_line: fn(&str)) -> Result<Vec<
 
 pub(super) fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Result<Server> {
     let server = dir.join("postgres").join(&name);
-    let (data, saved) = (server.join("data"), port_in(&server.join("port")));
+    let data = server.join("data");
+    let saved = port_in(&server.join("port"));
     if let (Some(_), Some(port)) = (pid_of(&server), saved) {
         return Ok(Server { name, port });
     }
@@ -213,10 +215,8 @@ pub(super) fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Resul
 
 /// Returns false if the server exits, or is not ready in time.
 fn try_start(server: &Path, port: u16, until: Instant) -> Result<bool> {
-    let (log, data) = (
-        std::fs::File::create(server.join("log"))?,
-        server.join("data"),
-    );
+    let log = std::fs::File::create(server.join("log"))?;
+    let data = server.join("data");
     let mut postgres = command("postgres")?;
     postgres
         .arg("-D")

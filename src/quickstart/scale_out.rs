@@ -117,7 +117,9 @@ pub(super) fn commands(args: &QuickstartArgs, servers: usize) -> String {
     if args.dir != Path::new(QUICKSTART_DIR) {
         grow += &format!(" --dir {}", args.dir.display());
     }
-    let (shardctl, a, b) = (exe.with_file_name("shardctl"), servers + 1, servers + 2);
+    let shardctl = exe.with_file_name("shardctl");
+    let a = servers + 1;
+    let b = servers + 2;
     let mut shrink = format!(
         "{} shard remove s{a} s{b} --drain --yes",
         shardctl.display()

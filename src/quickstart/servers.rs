@@ -262,7 +262,8 @@ fn start_one(
         ..number
     };
     let name = std::fs::read_to_string(first.dir(dir).join(NAME_FILE));
-    let (name, label) = (name.unwrap_or(format!("s{}", number.shard)), number.label());
+    let name = name.unwrap_or(format!("s{}", number.shard));
+    let label = number.label();
     let server_id = number.shard + (number.instance - 1) * SERVER_ID_STEP;
     let shard_dir = number.dir(dir);
     let data = shard_dir.join("data");

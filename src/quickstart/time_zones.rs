@@ -46,7 +46,8 @@ struct Rows<'a> {
 /// skipped.
 fn merge_inserts(sql: &str) -> String {
     let mut tables: Vec<Rows<'_>> = Vec::new();
-    let (mut number, mut is_duplicate) = (0, false);
+    let mut number = 0;
+    let mut is_duplicate = false;
     for statement in sql.split(";\n").map(str::trim) {
         let insert = statement.strip_prefix("INSERT INTO ");
         let Some((into, values)) = insert.and_then(|i| i.split_once(" VALUES")) else {

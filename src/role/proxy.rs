@@ -51,7 +51,8 @@ pub(crate) fn run(config: Config, args: &ProxyArgs) -> Result<()> {
         crate::cli::print_line(&format!("{}: ok", args.config.display()));
         return Ok(());
     }
-    let (runtime, is_reshard_worker) = (runtime()?, config.is_reshard_worker);
+    let runtime = runtime()?;
+    let is_reshard_worker = config.is_reshard_worker;
     runtime.block_on(async {
         let mut signals = Signals::install()?;
         let mut starting = std::pin::pin!(start(config, None));
@@ -195,7 +196,8 @@ async fn join(config: &Config, clients: SocketAddr) -> Result<(Rc<Service>, OwnA
     let name = name.unwrap_or_else(|| clients.to_string());
     let peers = match (&*service, own) {
         (Service::Remote(remote), Some(own)) => {
-            let (known, meta) = (remote.clone(), service.handle());
+            let known = remote.clone();
+            let meta = service.handle();
             let me = LocalPeer::new(name, clients.to_string(), move || known.registered());
             let listing = Arc::new(move || meta.proxies());
             Peers::new(config.peers.clone(), own, me, listing)
@@ -275,9 +277,11 @@ async fn serve(
     clients: SocketAddr,
     (service, own, peers): (Rc<Service>, OwnAccounts, Peers),
 ) -> Result<RunningProxy> {
-    let (meta, own) = (service.handle(), Rc::new(own));
+    let meta = service.handle();
+    let own = Rc::new(own);
     let online = OnlineConfig::start(&config, meta.clone());
-    let (timeouts, health) = (config.pool.timeouts(), config.pool.health_timing());
+    let timeouts = config.pool.timeouts();
+    let health = config.pool.health_timing();
     let timing = ShardTiming { timeouts, health };
     let known = shards::with_added(&config.shards, config.new_shards.as_ref(), &*meta);
     let shards = shards::open(&known, config.shards_just_started, timing, &service, &own);
@@ -303,7 +307,8 @@ async fn serve(
     })?;
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
-    let (new, postgres) = (config.new_shards.as_ref(), (postgres, service.handle()));
+    let new = config.new_shards.as_ref();
+    let postgres = (postgres, service.handle());
     let logins = control::instance_logins(&config.shards, new, postgres);
     let logins = (logins, config.postgres);
     let cluster = Arc::new(cluster(logins, &proxy.shared, config.backup, is_worker));
@@ -421,7 +426,8 @@ fn client_tls(
 
 /// Starts the proxy's background tasks.
 fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) -> Result<()> {
-    let (statistics, registry) = (proxy.statistics.clone(), proxy.registry.clone());
+    let statistics = proxy.statistics.clone();
+    let registry = proxy.registry.clone();
     control::postgres::primary_watcher::start(cluster.clone());
     let history = move || statistics.clone().sample_load(registry.clone());
     supervisor::spawn_local("load_history", history);
@@ -500,7 +506,8 @@ fn start_job_runner(
     cluster: &Arc<Cluster>,
     is_reshard_worker: bool,
 ) -> Result<()> {
-    let (meta, shards) = (proxy.meta.clone(), proxy.directory.clone());
+    let meta = proxy.meta.clone();
+    let shards = proxy.directory.clone();
     let reshard = ReshardHandler::new(meta.clone(), shards, proxy.peers.clone());
     let mut handlers = BTreeMap::<_, Rc<dyn JobHandler>>::new();
     handlers.insert(JobType::Reshard, Rc::new(reshard));

@@ -72,7 +72,8 @@ fn execution(s: &SlowStatement) -> Option<&ObservedExecution> {
 
 fn pool_exhaustion(s: &SlowStatement) -> Option<Diagnosis> {
     dominates(s, s.pool_wait_us).then(|| {
-        let (waited, total) = (duration(s.pool_wait_us), duration(s.total_us));
+        let waited = duration(s.pool_wait_us);
+        let total = duration(s.total_us);
         found(
             SlowCause::PoolExhaustion,
             format!("All pooled connections were in use: it waited {waited} of {total} for one."),
@@ -90,7 +91,9 @@ fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
         let finding = "It failed with a lock wait timeout.".to_string();
         return timed_out.then(|| found(SlowCause::LockWait, finding, advice));
     };
-    let (waited, lock, shard) = (duration(us), &wait.lock, &wait.shard);
+    let waited = duration(us);
+    let lock = &wait.lock;
+    let shard = &wait.shard;
     let mut finding = format!("It waited about {waited} for a {lock} on {shard}");
     let mut statements = Vec::new();
     match &wait.blockers[..] {
@@ -135,7 +138,8 @@ fn missing_index(s: &SlowStatement) -> Option<Diagnosis> {
     let used = (s.rows_sent + s.rows_changed) / s.shards.len().max(1) as u64;
     let indexes = execution.missing_indexes.iter();
     let indexes = Vec::from_iter(indexes.filter(|i| used <= i.rows / SELECTIVE_ONE_IN));
-    let (first, shard) = (indexes.first()?, &execution.shard);
+    let first = indexes.first()?;
+    let shard = &execution.shard;
     let finding = format!(
         "Shard {shard} scanned about {} rows of {}, because no index matches the conditions.",
         count(first.rows),
@@ -155,7 +159,9 @@ fn large_transfer(s: &SlowStatement) -> Option<Diagnosis> {
     let per_second = s.bytes.saturating_mul(1_000_000) / s.total_us.max(1);
     let is_large = s.bytes >= TRANSFER_BYTES_MIN && per_second >= TRANSFER_BYTES_PER_SECOND_MIN;
     (is_large && s.shards.len() > 1 && !dominates(s, s.client_us)).then(|| {
-        let (size, shards, rows) = (bytes(s.bytes), s.shards.len(), count(s.rows_sent));
+        let size = bytes(s.bytes);
+        let shards = s.shards.len();
+        let rows = count(s.rows_sent);
         found(
             SlowCause::LargeTransfer,
             format!("It read {size} from {shards} shards to return {rows} rows."),
@@ -179,7 +185,8 @@ fn slow_shard(s: &SlowStatement) -> Option<Diagnosis> {
         execution(s)?;
     }
     (is_comparable && stands_out && dominates(s, slowest.waited_us)).then(|| {
-        let (slow, others) = (duration(slowest.waited_us), duration(next.waited_us));
+        let slow = duration(slowest.waited_us);
+        let others = duration(next.waited_us);
         let finding = format!("Shard {slowest} took {slow}, and no other more than {others}.");
         found(SlowCause::SlowShard, finding, shard_advice(&slowest.shard))
     })

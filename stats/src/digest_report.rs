@@ -157,7 +157,8 @@ impl DigestReport {
         order: DigestOrder,
         limit: usize,
     ) -> Self {
-        let (mut digests, mut others) = (DigestSet::default(), StatementTotals::default());
+        let mut digests = DigestSet::default();
+        let mut others = StatementTotals::default();
         for part in parts {
             others.merge(&part.others);
             part.digests.into_iter().for_each(|view| digests.add(view));
@@ -174,7 +175,8 @@ mod tests {
 
     fn view(text: &str, count: u64, total_us: u64) -> DigestView {
         let mut stats = StatementStats::default();
-        (stats.totals.count, stats.totals.total_us) = (count, total_us);
+        stats.totals.count = count;
+        stats.totals.total_us = total_us;
         stats.shards = [("s1".to_string(), Subtotal { count, total_us })].into();
         DigestView {
             id: Digest::new("", text.to_string()).id,

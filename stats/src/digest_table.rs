@@ -69,7 +69,8 @@ impl Counters {
         for &(shard, us) in m.shards {
             self.shards.add(|s| *s == shard, || shard, us, SHARDS_MAX);
         }
-        let (user, us) = (m.user, m.total_us);
+        let user = m.user;
+        let us = m.total_us;
         self.users
             .add(|u| **u == *user, || user.into(), us, USERS_MAX);
         if let Some(cause) = m.cause {
@@ -253,12 +254,15 @@ mod tests {
     fn many_digests_stay_within_capacity_and_slow_ones_are_retained() {
         let mut table = DigestTable::new(1_000 * DIGEST_BYTES);
         let slow: Vec<_> = (0..100).map(|n| digest(format!("slow {n}"))).collect();
-        let (mut count, mut time) = (0, 0);
+        let mut count = 0;
+        let mut time = 0;
         for n in 0..200_000u64 {
-            let (one_off, us) = (digest(format!("one {n}")), 50 + n % 100);
+            let one_off = digest(format!("one {n}"));
+            let us = 50 + n % 100;
             table.add(&one_off, &took(us));
             table.add(&slow[n as usize % 100], &took(400));
-            (count, time) = (count + 2, time + us + 400);
+            count = count + 2;
+            time = time + us + 400;
         }
         assert!(table.entries.len() <= 1_000 && table.indexes.len() == table.entries.len());
         let counts = take(&mut table);
@@ -288,7 +292,9 @@ mod tests {
 
     #[test]
     fn a_statement_is_taken_once_and_no_quantile_exceeds_the_maximum() {
-        let (mut table, a, b) = (DigestTable::new(0), digest("a"), digest("b"));
+        let mut table = DigestTable::new(0);
+        let a = digest("a");
+        let b = digest("b");
         table.add(&a, &took(1_000_001));
         let counts = take(&mut table);
         let stats = &counts.digests.get(a.id).unwrap().stats;

@@ -149,12 +149,17 @@ impl Samples {
     }
 
     fn settle(&mut self, until_us: u64) {
-        let (e, us) = (&mut self.evidence, until_us.saturating_sub(self.ages_us.0));
+        let e = &mut self.evidence;
+        let us = until_us.saturating_sub(self.ages_us.0);
         match self.latest.take() {
             None => return,
-            Some(Sample::Waiting(wait)) => (e.lock_us, e.wait) = (e.lock_us + us, Some(wait)),
+            Some(Sample::Waiting(wait)) => {
+                e.lock_us = e.lock_us + us;
+                e.wait = Some(wait);
+            }
             Some(Sample::Unresponsive(shard)) => {
-                (e.unresponsive_us, e.unresponsive) = (e.unresponsive_us + us, Some(shard));
+                e.unresponsive_us = e.unresponsive_us + us;
+                e.unresponsive = Some(shard);
             }
             Some(Sample::Executing(execution)) => {
                 e.executing_us += us;

@@ -12,7 +12,8 @@ fn short(value: f64) -> String {
 }
 
 fn scaled(value: f64, step: f64, units: &[&str]) -> String {
-    let (mut value, mut unit) = (value, 0);
+    let mut value = value;
+    let mut unit = 0;
     while value >= step * 0.9995 && unit + 1 < units.len() {
         value /= step;
         unit += 1;

@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn merged_histograms_give_combined_quantiles() {
-        let (mut fast, slow) = (Histogram::<6>::default(), SharedHistogram::<6>::default());
+        let mut fast = Histogram::<6>::default();
+        let slow = SharedHistogram::<6>::default();
         (0..990).for_each(|_| fast.add(100));
         (0..10).for_each(|_| slow.add(1_000_000));
         let mut all = fast.buckets();

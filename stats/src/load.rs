@@ -136,7 +136,8 @@ mod tests {
 
     #[test]
     fn history_records_the_load_of_each_second() {
-        let (totals, mut history) = (WorkerTotals::default(), LoadHistory::default());
+        let totals = WorkerTotals::default();
+        let mut history = LoadHistory::default();
         for second in 1..=2_000 {
             (0..second % 7).for_each(|n| totals.add(100 * n, n == 0, false));
             history.note(second, totals.load(), 3);

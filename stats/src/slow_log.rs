@@ -28,7 +28,8 @@ fn waits(s: &SlowStatement) -> String {
 
 /// Formats a statement as an entry of the MySQL slow query log.
 pub fn mysql(s: &SlowStatement) -> String {
-    let (user, host) = (sanitize(&s.user), sanitize(&s.host));
+    let user = sanitize(&s.user);
+    let host = sanitize(&s.host);
     // A figure that was not measured is omitted.
     let lock = s
         .lock_us()

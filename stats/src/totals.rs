@@ -118,7 +118,8 @@ impl StatementTotals {
             self.last_error = o.last_error;
         }
         if self.count == 0 {
-            (self.min_us, self.first_ms) = (o.min_us, o.first_ms);
+            self.min_us = o.min_us;
+            self.first_ms = o.first_ms;
         }
         self.count += o.count;
         self.errors += o.errors;

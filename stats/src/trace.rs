@@ -63,7 +63,8 @@ impl TraceContext {
     /// Parses the value of a `traceparent` header, ignoring trailing bytes.
     pub fn of_header(value: &[u8]) -> Option<Self> {
         let mut parts = value.split(|b| *b == b'-');
-        let (_version, trace) = (parts.next()?, HexBytes::read(parts.next()?)?);
+        let _version = parts.next()?;
+        let trace = HexBytes::read(parts.next()?)?;
         let parent = HexBytes::read(parts.next()?)?;
         let HexBytes([flags]) = HexBytes::<1>::read(parts.next()?.get(..2)?)?;
         (flags & SAMPLED != 0).then_some(Self {
@@ -163,9 +164,11 @@ impl TracedStatement {
 
     /// Spans for the statement, its phases, and each shard call.
     fn spans(&self) -> Vec<Value> {
-        let (start, end) = (self.start(), self.at_ms * 1_000);
+        let start = self.start();
+        let end = self.at_ms * 1_000;
         let planned = start + self.plan_us;
-        let (waited, sent) = (planned + self.wait_us, end.saturating_sub(self.client_us));
+        let waited = planned + self.wait_us;
+        let sent = end.saturating_sub(self.client_us);
         // Merging is interleaved with receiving rows; its total is shown at the end.
         let received = sent.saturating_sub(self.merge_us).max(waited);
         let parts = [

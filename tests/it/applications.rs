@@ -34,10 +34,8 @@ async fn drive(name: &str, options: &[&str]) -> Cluster {
 
 fn run_driver(cluster: &Cluster, name: &str) {
     let installed = std::env::var("SHARDWRIGHT_APPLICATIONS");
-    let (installed, work) = (
-        installed.expect("run make soak PARTS=applications"),
-        TestDir::new(name),
-    );
+    let installed = installed.expect("run make soak PARTS=applications");
+    let work = TestDir::new(name);
     let out = Command::new("python3")
         .arg(format!("{DRIVERS}/{name}/driver.py"))
         .envs([("PYTHONPATH", DRIVERS), ("APPLICATIONS", &installed)])

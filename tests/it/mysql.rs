@@ -162,7 +162,8 @@ async fn random_grants_allow_and_deny_as_on_mysql() {
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-grants-proxy", &shards, &users());
-    let (ports, by_tier) = ([proxy.port, servers[2].port], crate::harness::tier::by_tier);
+    let ports = [proxy.port, servers[2].port];
+    let by_tier = crate::harness::tier::by_tier;
     let root = connect_as(proxy.port, "sha2", PASSWORD).await;
     crate::security::revoke_in_session::check(proxy.port, root).await;
     for seed in 1..=by_tier(1, 3) {
@@ -439,7 +440,8 @@ async fn rows_move_between_mysql_servers() {
             other.query_drop(sql).await.unwrap();
         }
     };
-    let (admin, file) = (proxy.admin, token.clone());
+    let admin = proxy.admin;
+    let file = token.clone();
     let moved = tokio::task::spawn_blocking(move || {
         let args = [
             "reshard",

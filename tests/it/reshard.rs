@@ -394,7 +394,8 @@ async fn row_move_waits_until_a_frozen_proxy_is_fenced() {
 /// A proxy that is frozen during a cutover resumes with statements routed to the old shards.
 async fn freeze_proxy_during(name: &str, operation: &[&str]) {
     let many = MultiProxy::with_shards(name, 2);
-    let (first, shared) = (&many.first, many.add("shared", ""));
+    let first = &many.first;
+    let shared = many.add("shared", "");
     ctl_ok(first, &["settings", "set", "fence_after_ms", "5000"]);
     let mut c = connect(first.port).await;
     run(
@@ -413,10 +414,12 @@ async fn freeze_proxy_during(name: &str, operation: &[&str]) {
     drop(shared);
     ctl_ok(first, &["proxy", "fence", "2", "--yes"]);
     let second = many.add_with("second", "", true);
-    let (port, stop) = (second.port, Arc::new(AtomicBool::new(false)));
+    let port = second.port;
+    let stop = Arc::new(AtomicBool::new(false));
     let stopped = stop.clone();
     let writer = tokio::spawn(async move {
-        let (mut acknowledged, mut unknown) = (0, 0);
+        let mut acknowledged = 0;
+        let mut unknown = 0;
         while !stopped.load(Ordering::Relaxed) {
             let Ok(mut c) = try_connect(port, "app", "pw").await else {
                 tokio::time::sleep(Duration::from_millis(50)).await;

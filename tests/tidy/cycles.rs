@@ -10,7 +10,9 @@ type Imports = BTreeMap<Module, BTreeSet<Module>>;
 
 /// Extracts every multi-segment path from `code`; `a::{b, c}` yields two.
 fn paths(code: &str) -> Vec<String> {
-    let (mut out, mut outer, mut path) = (Vec::new(), Vec::<String>::new(), String::new());
+    let mut out = Vec::new();
+    let mut outer = Vec::<String>::new();
+    let mut path = String::new();
     for c in code.replace("pub(in crate::", "pub(").chars() {
         if c.is_alphanumeric() || c == '_' || c == ':' {
             path.push(c);

@@ -61,7 +61,8 @@ fn helpers_are_not_marked_as_tests() {
             let Some(name) = words_after(&s.code[at..], "fn ").next() else {
                 continue;
             };
-            let (call, path) = (format!(" {name}("), format!("::{name}\""));
+            let call = format!(" {name}(");
+            let path = format!("::{name}\"");
             let calls = s.code.matches(&call).count();
             // Referenced by name, as the entry point of a child process.
             let named = s.text.matches(&path).count();

@@ -14,7 +14,8 @@ const FUNCTION_LINES_MAX: usize = 100;
 fn files_lines_and_functions_stay_small() {
     let mut large = Vec::new();
     for s in sources() {
-        let (shown, lines) = (s.path.display(), s.text.lines().count());
+        let shown = s.path.display();
+        let lines = s.text.lines().count();
         if lines > FILE_LINES_MAX {
             large.push(format!("{shown} has {lines} lines"));
         }

@@ -36,7 +36,8 @@ pub fn files(extensions: &[&str]) -> Vec<PathBuf> {
     let mut out = Vec::new();
     while let Some(dir) = todo.pop() {
         for entry in std::fs::read_dir(dir).unwrap().flatten() {
-            let (path, name) = (entry.path(), entry.file_name());
+            let path = entry.path();
+            let name = entry.file_name();
             let name = name.to_string_lossy();
             let is_generated = ["target", "node_modules", "build"].contains(&&*name);
             if path.is_dir() && !name.starts_with('.') && !is_generated {
@@ -107,11 +108,18 @@ fn non_code_end(bytes: &[u8], at: usize) -> Option<usize> {
 
 /// Length of a block comment, which may be nested.
 fn comment_length(bytes: &[u8]) -> usize {
-    let (mut depth, mut at) = (0usize, 0);
+    let mut depth = 0usize;
+    let mut at = 0;
     while at < bytes.len() {
         match &bytes[at..] {
-            [b'/', b'*', ..] => (depth, at) = (depth + 1, at + 2),
-            [b'*', b'/', ..] => (depth, at) = (depth - 1, at + 2),
+            [b'/', b'*', ..] => {
+                depth = depth + 1;
+                at = at + 2;
+            }
+            [b'*', b'/', ..] => {
+                depth = depth - 1;
+                at = at + 2;
+            }
             _ => at += 1,
         }
         if depth == 0 {
@@ -162,7 +170,8 @@ pub fn code_of(text: &str) -> String {
 
 /// The contents of each string literal, with the literal's byte offset.
 pub fn strings(text: &str) -> Vec<(usize, &str)> {
-    let (mut out, mut at) = (Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut at = 0;
     while at < text.len() {
         let Some(end) = non_code_end(text.as_bytes(), at) else {
             at += 1;
@@ -217,7 +226,8 @@ pub fn functions(code: &str) -> Vec<Function> {
 
 /// The closing brace of the first block after `at`; a declaration has none.
 fn body_end(bytes: &[u8], at: usize) -> Option<usize> {
-    let (mut round, mut braces) = (0i32, 0i32);
+    let mut round = 0i32;
+    let mut braces = 0i32;
     for (i, b) in bytes.iter().enumerate().skip(at) {
         match b {
             b'(' | b'[' => round += 1,

@@ -62,7 +62,8 @@ fn statements(s: &Source) -> Vec<(usize, &str)> {
 
 #[test]
 fn statements_for_servers_are_written_below_the_proxy() {
-    let (mut wrong, mut unused) = (Vec::new(), ALLOWED.to_vec());
+    let mut wrong = Vec::new();
+    let mut unused = ALLOWED.to_vec();
     let is_above = |s: &&Source| s.path.starts_with("proxy/src") || s.path.starts_with("src");
     for s in sources().iter().filter(is_above) {
         for (line, text) in statements(s) {

@@ -112,7 +112,8 @@ impl CommitGate {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             let until = {
-                let (mut state, now) = (self.state(), Instant::now());
+                let mut state = self.state();
+                let now = Instant::now();
                 state.holders.retain(|_, (until, _)| *until > now);
                 let blocking = state
                     .holders
@@ -142,7 +143,8 @@ impl CommitGate {
             let mut changed = std::pin::pin!(self.changed.notified());
             changed.as_mut().enable();
             {
-                let (mut state, now) = (self.state(), Instant::now());
+                let mut state = self.state();
+                let now = Instant::now();
                 state.holders.retain(|_, (until, _)| *until > now);
                 if now < until && state.admits(holder, tables) {
                     state.holders.entry(holder).or_insert((until, tables));

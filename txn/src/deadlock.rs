@@ -169,7 +169,8 @@ impl WaitForGraph {
                 .collect(),
             count: snapshot.statements.len(),
         };
-        let (mut waits, mut blocks) = (Vec::new(), Vec::<Vec<usize>>::new());
+        let mut waits = Vec::new();
+        let mut blocks = Vec::<Vec<usize>>::new();
         for wait in &snapshot.waits {
             let waiter = nodes.number(&wait.thread);
             let each = wait.all_of.iter().map(std::slice::from_ref);
@@ -191,7 +192,8 @@ impl WaitForGraph {
 
     /// Flags the nodes that may wait for `start`, directly or transitively.
     fn waiters_of(&self, start: usize) -> Vec<bool> {
-        let (mut seen, mut todo) = (vec![false; self.blocks.len()], vec![start]);
+        let mut seen = vec![false; self.blocks.len()];
+        let mut todo = vec![start];
         while let Some(node) = todo.pop() {
             let waiters = self.blocks[node].iter().map(|wait| self.waits[*wait].0);
             todo.extend(waiters.filter(|n| !std::mem::replace(&mut seen[*n], true)));

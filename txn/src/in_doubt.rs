@@ -140,7 +140,8 @@ pub struct InDoubtList {
 
 /// Lists all in-doubt branches. A branch is in doubt only briefly, unless its proxy or coordinator is gone.
 pub async fn list(servers: &mut ShardConnections<'_>) -> InDoubtList {
-    let (mut branches, mut unreachable) = (Vec::new(), Vec::new());
+    let mut branches = Vec::new();
+    let mut unreachable = Vec::new();
     let shards = servers.catalog.shard_ids();
     let mut parts = Vec::from_iter(shards.iter().map(|shard| servers.split_off(*shard)));
     let listings = parts.iter_mut().zip(&shards);

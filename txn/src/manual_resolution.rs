@@ -179,7 +179,8 @@ async fn resolve_branch(
     branch: &InDoubtBranch,
     decision: Decision,
 ) -> Result<bool, String> {
-    let (xid, commit) = (branch.xid, decision == Decision::Committed);
+    let xid = branch.xid;
+    let commit = decision == Decision::Committed;
     match &branch.state {
         BranchState::Prepared => {
             let conn = servers.conn(xid.shard).await?;

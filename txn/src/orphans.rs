@@ -78,7 +78,8 @@ pub(crate) async fn find_orphans(peers: &Peers, mut waiting: Vec<Gid>) -> Vec<Gi
 fn claimed_by_live_proxies(
     replies: impl IntoIterator<Item = Result<Vec<String>, PeerError>>,
 ) -> Option<BTreeSet<String>> {
-    let (mut claimed, mut has_dead) = (BTreeSet::new(), false);
+    let mut claimed = BTreeSet::new();
+    let mut has_dead = false;
     for reply in replies {
         match reply {
             Ok(gids) => claimed.extend(gids),

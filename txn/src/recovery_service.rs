@@ -131,9 +131,11 @@ impl RecoveryService {
     }
 
     async fn recover(&self) {
-        let (began, mut recovery, mut conns) =
-            (Instant::now(), Recovery::default(), Conns::default());
-        let (mut last_purge, mut rescan) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut recovery = Recovery::default();
+        let mut conns = Conns::default();
+        let mut last_purge = Instant::now();
+        let mut rescan = false;
         let scan_interval = self.config.recovery_interval();
         let mut poll = self.peers.shared_poll(PollTask::Recovery, scan_interval);
         loop {
@@ -168,7 +170,8 @@ impl RecoveryService {
                 None
             };
             if clocks.is_some() && self.may_hide_branches(&catalog, &mut conns).await {
-                (clocks, last_purge) = (None, Instant::now());
+                clocks = None;
+                last_purge = Instant::now();
             }
             let unlisted = self.scan(&catalog, &mut conns, &mut recovery, began).await;
             let all_listed = unlisted.is_empty();
@@ -497,10 +500,8 @@ impl RecoveryService {
                 (committed, true, self.config.decision_retention()),
                 (before(ABORT_RETENTION), false, ABORT_RETENTION),
             ] {
-                let (before, decided_s) = (
-                    before.to_string(),
-                    clock_s.saturating_sub(retention.as_secs()),
-                );
+                let before = before.to_string();
+                let decided_s = clock_s.saturating_sub(retention.as_secs());
                 let mut purged = Ok(u64::from(PURGE_BATCH_SIZE));
                 while matches!(purged, Ok(n) if n >= u64::from(PURGE_BATCH_SIZE)) {
                     purged = conn

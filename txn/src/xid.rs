@@ -47,7 +47,8 @@ mod tests {
     fn only_own_branches_are_read() {
         let gid = Gid::new(Duration::from_secs(1), ShardId(1), [9; 6]);
         let shard = ShardId(12);
-        let (format, data) = (FORMAT.to_string(), format!("{gid}12"));
+        let format = FORMAT.to_string();
+        let data = format!("{gid}12");
         let xid = Xid { gid, shard };
         assert_eq!(xid.to_string(), format!("'{gid}','12',{format}"));
         assert_eq!(Xid::read(&format, "32", &data), Some(xid));

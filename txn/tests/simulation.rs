@@ -243,7 +243,8 @@ fn recover(recovery: &mut Recovery, shards: &mut Shards, random: &mut Random, al
 }
 
 fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
-    let (mut random, mut shards) = (Random::new(seed), Shards::new(mode, bug));
+    let mut random = Random::new(seed);
+    let mut shards = Shards::new(mode, bug);
     let mut recoveries = [Recovery::default(), Recovery::default()];
     let begin = |n| Transaction::begin(n, mode, &mut random, &mut shards);
     let mut all: Vec<Transaction> = (0..TRANSACTIONS).map(begin).collect();
@@ -303,7 +304,8 @@ fn commits_are_atomic_under_faults() {
 /// Checks the simulation itself: it must detect each injected protocol violation.
 #[test]
 fn simulation_detects_injected_bugs() {
-    let (xa, compensating) = (Mode::Xa, Mode::Compensating);
+    let xa = Mode::Xa;
+    let compensating = Mode::Compensating;
     for (mode, bug) in [
         (xa, Bug::AsksWithoutDeciding),
         (compensating, Bug::AsksWithoutDeciding),

@@ -43,7 +43,8 @@ type Sizes = BTreeMap<String, (u64, u64)>;
 
 /// Returns sharding rules for a database with their consequences. Changes nothing.
 pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceResult {
-    let (catalog, database) = (cluster.catalog(), request.database);
+    let catalog = cluster.catalog();
+    let database = request.database;
     if base_tables(&catalog, &database).next().is_none() {
         return Err(refused(format!(
             "the catalog has no table in the database {database}: create its tables through a proxy, or run \
@@ -56,7 +57,9 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
     };
     let sizes = read_sizes(cluster, &catalog, &database).await?;
     let digests = read_digests(cluster, &mut advice.notes).await;
-    let (known, flavor, name) = (catalog.clone(), cluster.flavor(), database.clone());
+    let known = catalog.clone();
+    let flavor = cluster.flavor();
+    let name = database.clone();
     let workload = Arc::new(compute(move || Workload::of((&known, flavor), &name, digests)).await?);
     let file = match &request.rules_file {
         Some(text) => {
@@ -140,14 +143,16 @@ async fn propose(
 ) -> Result<(), MetaError> {
     let rows = |t: &Arc<Table>| (t.clone(), sizes.get(&t.name.table).map_or(0, |size| size.0));
     let sized: Vec<_> = base_tables(catalog, &advice.database).map(rows).collect();
-    let (known, workload) = (catalog.clone(), workload.clone());
+    let known = catalog.clone();
+    let workload = workload.clone();
     let choose = move || {
         let graph = SchemaGraph::of(&sized);
         let choices = chooser::choose(&known, &graph, &workload);
         RuleProposal::new(&known, graph, choices)
     };
     let proposal = compute(choose).await?;
-    let (mut colocated, until) = (BTreeSet::new(), Instant::now() + SAMPLING_TIME);
+    let mut colocated = BTreeSet::new();
+    let until = Instant::now() + SAMPLING_TIME;
     for candidate in proposal.colocation_candidates() {
         if let Ok(Some(true)) = timeout_at(until, is_colocated(cluster, catalog, &candidate)).await
         {

@@ -43,7 +43,8 @@ pub fn start(cluster: Arc<Cluster>, config: AlertsConfig) {
 }
 
 async fn evaluate(cluster: &Arc<Cluster>, config: &AlertsConfig, receivers: &[Receiver]) {
-    let (mut evaluator, mut outbox) = (Evaluator::default(), Outbox::default());
+    let mut evaluator = Evaluator::default();
+    let mut outbox = Outbox::default();
     loop {
         tokio::time::sleep(Duration::from_secs(config.interval_s.max(1))).await;
         let now_ms = now_ms();

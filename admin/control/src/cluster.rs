@@ -90,7 +90,8 @@ impl Cluster {
 
     /// Parses a sharding clause.
     pub(crate) fn parse_clause(&self, clause: &str) -> Result<Rule, MetaError> {
-        let (text, mode) = (clause.as_bytes(), sql::LexMode::default());
+        let text = clause.as_bytes();
+        let mode = sql::LexMode::default();
         let invalid = |why: String| MetaError::from(catalog::Rejected::Invalid(why));
         let lexed =
             sql::Lexed::new(text, mode, self.flavor()).map_err(|e| invalid(e.to_string()))?;

@@ -52,7 +52,8 @@ fn rebuild_indexes(database: String, table: String) -> Change {
 
 /// Builds a change that instructs the driver of a resharding job.
 fn reshard_step(job: u64, step: ReshardStep) -> Change {
-    let (job, driver) = (JobId(job), 0);
+    let job = JobId(job);
+    let driver = 0;
     Change::Catalog(Command::Reshard { job, driver, step })
 }
 
@@ -100,10 +101,8 @@ impl Controller {
 
     /// Lists the client sessions of all proxies, without literals unless `slow_log.values` is set.
     pub async fn sessions(&self) -> SessionList {
-        let (mut list, literals) = (
-            self.proxies().sessions().await,
-            self.cluster.proxy.literals(),
-        );
+        let mut list = self.proxies().sessions().await;
+        let literals = self.cluster.proxy.literals();
         for statement in list
             .sessions
             .iter_mut()

@@ -52,7 +52,8 @@ async fn read_paced(
 
 /// Runs the drift check on one proxy. Logs new differences and publishes their number as a metric.
 pub(crate) async fn watch(cluster: &Cluster, every: Duration) {
-    let (mut known, mut suspected) = (Vec::<Finding>::new(), Vec::new());
+    let mut known = Vec::<Finding>::new();
+    let mut suspected = Vec::new();
     let mut poll = cluster
         .proxies
         .0

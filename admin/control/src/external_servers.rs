@@ -18,7 +18,8 @@ pub(crate) fn sync_handles<'a>(
     account: impl Fn(&str) -> Option<&'a ShardConfig>,
     timing: (Timeouts, HealthTiming),
 ) {
-    let (known, mut now) = (cluster.shards.external_servers(), HashMap::new());
+    let known = cluster.shards.external_servers();
+    let mut now = HashMap::new();
     for external in catalog.external_servers.values() {
         let is_current = |h: &&ShardHandle| is_at(&h.login, external);
         let handle = match (
@@ -66,7 +67,9 @@ fn monitored_handle(
         .privileged_login(timeouts)
         .map_err(|e| e.to_string())?;
     let (host, port) = external.primary().address();
-    (login.shard, login.host, login.port) = (external.name.as_str().into(), host.into(), port);
+    login.shard = external.name.as_str().into();
+    login.host = host.into();
+    login.port = port;
     let handle = ShardHandle {
         login: login.clone(),
         manager: None,
@@ -92,8 +95,10 @@ async fn release(login: Login, cluster: String) {
 
 /// Inspects the external servers. No finding is critical, because no statement depends on them.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
-    let (catalog, mut out) = (cluster.catalog(), Vec::new());
-    let (handles, mut tables) = (cluster.shards.external_servers(), BTreeMap::new());
+    let catalog = cluster.catalog();
+    let mut out = Vec::new();
+    let handles = cluster.shards.external_servers();
+    let mut tables = BTreeMap::new();
     for external in catalog.external_servers.values() {
         let subject = format!("external server {}", external.name);
         let Some(handle) = handles.get(&external.name) else {

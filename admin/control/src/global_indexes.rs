@@ -79,7 +79,8 @@ pub(crate) async fn inspect(
         keys.any(|key| t.uniqueness(key) != Uniqueness::Local)
     };
     let tables = Vec::from_iter(catalog.tables.values().filter(has_global_key));
-    let (until, mut sound) = (Instant::now() + SAMPLING_TIME, 0);
+    let until = Instant::now() + SAMPLING_TIME;
+    let mut sound = 0;
     for table in &tables {
         let sample = verify(cluster, (catalog, *table), VerifyScope::Sample);
         let Ok(reports) = timeout_at(until, sample).await else {
@@ -147,10 +148,8 @@ fn wrong_rows(table: &TableName, report: &KeyReport) -> Vec<Finding> {
                 .take(SHOWN_VALUES_MAX)
                 .map(|v| format!("'{v}'")),
         );
-        let (subject, text) = (
-            format!("table {table}"),
-            format!("{what}: {}", shown.join(", ")),
-        );
+        let subject = format!("table {table}");
+        let text = format!("{what}: {}", shown.join(", "));
         (!values.is_empty()).then(|| Finding::new(Severity::Critical, subject, text, advice))
     };
     [duplicates, missing]

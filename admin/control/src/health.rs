@@ -11,7 +11,8 @@ use shard::HealthStatus;
 impl Controller {
     /// Returns the firing alerts, the alert history and the active silences.
     pub fn alerts(&self) -> AlertView {
-        let (mut view, catalog) = (self.cluster().alerts.view(), self.cluster().catalog());
+        let mut view = self.cluster().alerts.view();
+        let catalog = self.cluster().catalog();
         let now_ms = now_ms();
         for alert in &mut view.firing {
             alert.silenced = catalog.is_silenced(&alert.name, &alert.subject, now_ms);

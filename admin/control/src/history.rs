@@ -26,9 +26,11 @@ pub struct ClusterHistory {
 
 impl ClusterHistory {
     fn add(&mut self, proxy: &str, mut report: HistoryReport) {
-        let (recorded_s, length_s) = (report.summary.recorded_ms / 1_000, report.range.length_s());
+        let recorded_s = report.summary.recorded_ms / 1_000;
+        let length_s = report.range.length_s();
         if recorded_s + GAP_S_MIN <= length_s {
-            let (recorded, length) = (span(recorded_s), span(length_s));
+            let recorded = span(recorded_s);
+            let length = span(length_s);
             let gap = format!("proxy {proxy} has history for {recorded} of these {length}");
             self.coverage.gaps.push(gap);
         }

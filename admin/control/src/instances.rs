@@ -130,7 +130,8 @@ async fn check_server(
     // Read before the primary, so that the primary has all that the server has replicated from it.
     let new = ServerFacts::read(&login, name.clone(), address).await;
     let new = new.map_err(|why| unreadable(&name, &why))?;
-    let (mut members, mut warnings) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut warnings = Vec::new();
     for (instance, read) in shard
         .instances()
         .iter()
@@ -170,7 +171,8 @@ async fn check_server(
 
 /// Describes what adding a replica does to the servers.
 fn effects(shard: &Shard, admission: Admission) -> Vec<String> {
-    let (name, primary) = (&shard.name, &shard.primary().name);
+    let name = &shard.name;
+    let primary = &shard.primary().name;
     if shard.replication.failover == FailoverMode::External {
         return vec![format!(
             "shard {name} is managed externally: the server is only monitored"

@@ -19,7 +19,8 @@ pub(crate) struct LockListCache(Mutex<Option<(Instant, LockList)>>);
 
 async fn read(cluster: &Cluster, login: &Login) -> Result<ServerLocks, String> {
     let read = async {
-        let (mut conn, address) = (connect(login).await?, login.address());
+        let mut conn = connect(login).await?;
+        let address = login.address();
         ServerLocks::read(
             &mut conn,
             &address,
@@ -49,7 +50,8 @@ impl LockListCache {
         if let Some((_, list)) = cached.as_ref().filter(|(at, _)| at.elapsed() < AGE_MAX) {
             return list.clone();
         }
-        let (shards, mut list) = (cluster.shards.all(), LockList::default());
+        let shards = cluster.shards.all();
+        let mut list = LockList::default();
         for result in join_all(shards.values().map(|shard| read(cluster, &shard.login))).await {
             match result {
                 Ok(locks) => list.waits.extend(

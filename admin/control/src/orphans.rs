@@ -22,7 +22,8 @@ type Connections = BTreeMap<ShardId, ServerConn>;
 /// Returns one finding for each key that is not enforced.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
     let catalog = cluster.catalog();
-    let (mut out, deadline) = (Vec::new(), Instant::now() + PROBE_TIMEOUT);
+    let mut out = Vec::new();
+    let deadline = Instant::now() + PROBE_TIMEOUT;
     for (child, key) in catalog.unenforced_keys() {
         let subject = format!("foreign key {} of {}", key.name, child.name);
         let Some(parent) = catalog.tables.get(&key.table) else {
@@ -38,7 +39,8 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
         out.push(match timeout_at(deadline, search).await {
             Ok(Ok((orphans, is_complete))) => finding(subject, key, &orphans, is_complete),
             Ok(Err(error)) => {
-                let (text, advice) = (format!("not checked: {error}"), "run the inspection again");
+                let text = format!("not checked: {error}");
+                let advice = "run the inspection again";
                 Finding::new(Severity::Warning, subject, text, advice)
             }
             Err(_) => Finding::new(
@@ -53,7 +55,8 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
 }
 
 async fn open(cluster: &Cluster, catalog: &Catalog) -> Result<Connections, ShardError> {
-    let (handles, mut connections) = (cluster.shards.all(), Connections::new());
+    let handles = cluster.shards.all();
+    let mut connections = Connections::new();
     for shard in catalog.shards.values() {
         // The inspection reports a shard without an account.
         if let Some(handle) = handles.get(&shard.name) {
@@ -80,7 +83,8 @@ async fn find_orphans(
     (child, parent): (&Table, &Table),
     key: &ForeignKey,
 ) -> Result<(Vec<Vec<String>>, bool), ShardError> {
-    let (mut orphans, mut is_complete) = (Vec::new(), true);
+    let mut orphans = Vec::new();
+    let mut is_complete = true;
     let parents = holders(parent, connections);
     if !parents.iter().all(|shard| connections.contains_key(shard)) {
         return Ok((orphans, false));

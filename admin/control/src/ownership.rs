@@ -56,8 +56,10 @@ pub(crate) async fn refuse_foreign(manager: &Login, catalog: &Catalog) -> Result
         let is_same_shard = conn.claim_shard_number(shard).await?;
         let known = conn.shard_number().await?.filter(|_| !is_same_shard);
         Ok::<_, ShardError>(known.map(|known| {
-            let (host, port) = (&manager.host, manager.port);
-            let (name, other) = (&manager.shard, name_of(catalog, known));
+            let host = &manager.host;
+            let port = manager.port;
+            let name = &manager.shard;
+            let other = name_of(catalog, known);
             format!(
                 "the server at {host}:{port} holds the data of {other}, not that of shard {name}"
             )

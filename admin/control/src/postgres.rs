@@ -117,7 +117,8 @@ pub(crate) async fn inspect(
     shard: &Shard,
     servers: &PostgresServers,
 ) -> Vec<Finding> {
-    let (subject, mut out) = (format!("shard {}", shard.name), Vec::new());
+    let subject = format!("shard {}", shard.name);
+    let mut out = Vec::new();
     let mut report = |severity, text: String, advice: &str| {
         out.push(Finding::new(severity, &subject, text, advice))
     };

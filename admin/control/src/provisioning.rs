@@ -104,7 +104,8 @@ async fn copy_triggers(target: &mut Target<'_>, catalog: &Catalog) -> Result<(),
     for table in sharded.filter(|t| !t.definition.triggers.is_empty()) {
         let triggers = &table.definition.triggers;
         if let Some(t) = triggers.iter().find(|t| t.analysis.is_none()) {
-            let (name, table) = (&t.name, &table.name);
+            let name = &t.name;
+            let table = &table.name;
             return Err(format!(
                 "cannot parse trigger {name} of {table}: drop it first"
             ));

@@ -165,7 +165,8 @@ async fn check_jobs(
     let is_partial = matches!(operation, Key { .. } | Slots { .. } | Move { .. });
     let mut found = Vec::new();
     for job in jobs {
-        let (meta, shards) = (cluster.meta.clone(), cluster.shards.clone());
+        let meta = cluster.meta.clone();
+        let shards = cluster.shards.clone();
         let examined = choose_method_and_check(meta, shards, job, is_partial).await;
         found.push(examined.map_err(|e| refused(e.to_string()))?);
     }
@@ -179,7 +180,8 @@ async fn submit_jobs(
     catalog: &Catalog,
     plan: ReshardPlan,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
-    let (mut commands, mut notes) = (plan.declarations, plan.notes);
+    let mut commands = plan.declarations;
+    let mut notes = plan.notes;
     commands.extend(plan.jobs.into_iter().map(Command::StartReshard));
     // All or nothing: a later job may be rejected because it overlaps an earlier one.
     let mut combined = catalog.clone();
@@ -216,7 +218,8 @@ pub(crate) async fn validate_cutover(
     cluster: &Cluster,
     job: JobId,
 ) -> Result<DryRunReport, MetaError> {
-    let (meta, shards) = (cluster.meta.clone(), cluster.shards.clone());
+    let meta = cluster.meta.clone();
+    let shards = cluster.shards.clone();
     let validation = dry_run_cutover(meta, shards, &cluster.proxies.0, job).await;
     validation.map_err(|e| refused(e.to_string()))
 }
@@ -251,7 +254,8 @@ fn check_move_database(catalog: &Catalog) -> Result<(), MetaError> {
 fn estimate_notes(found: &PreflightReport) -> Vec<String> {
     let one = |e: &rebalance::preflight::job_checks::TableEstimate| {
         let receivers = Vec::from_iter(e.shares.iter().map(|(shard, _)| shard.as_str()));
-        let (mib, on) = (e.bytes >> 20, receivers.join(", "));
+        let mib = e.bytes >> 20;
+        let on = receivers.join(", ");
         format!(
             "{}: about {} rows, {mib} MiB, to be copied to {on}",
             e.table, e.rows
@@ -410,7 +414,8 @@ fn plan_drain(
     let from = shards.iter();
     let from = from.map(|name| external(name).unwrap_or_else(|| shard_id(catalog, name)));
     let from = from.collect::<Result<Vec<_>, _>>()?;
-    let (others, shards) = (enabled_shards(catalog, &from), shards.join(", "));
+    let others = enabled_shards(catalog, &from);
+    let shards = shards.join(", ");
     let to = *others
         .first()
         .ok_or("no other shard is enabled to receive the rows")?;
@@ -445,7 +450,8 @@ fn plan_rules(
     rules: &[(Rule, TableRule)],
     obstacles: &mut Vec<String>,
 ) -> Result<(String, Vec<TableMove>), String> {
-    let (mut now, mut all) = (catalog.clone(), Vec::<TableMove>::new());
+    let mut now = catalog.clone();
+    let mut all = Vec::<TableMove>::new();
     for (rule, asked) in rules {
         let table = table_named(&now, &asked.table)?;
         let planned = plan_rule(&now, &table, rule).map_err(|why| format!("{}: {why}", table.name));
@@ -461,7 +467,8 @@ fn plan_rules(
         for one in &mut moved {
             if let Some(known) = catalog.tables.get(&one.name) {
                 let original = TableMove::in_place(known);
-                (one.before, one.options_before) = (original.before, original.options_before);
+                one.before = original.before;
+                one.options_before = original.options_before;
                 one.auto_increment_before = original.auto_increment_before;
             }
         }
@@ -477,7 +484,8 @@ fn plan_rule(catalog: &Catalog, table: &Table, rule: &Rule) -> Result<Vec<TableM
     if rule::named_external_server(catalog, &rule.by).is_none() {
         rule::check_shard_names(catalog, &rule.by).map_err(|e| e.to_string())?;
     }
-    let (name, d) = (&table.name, &table.definition);
+    let name = &table.name;
+    let d = &table.definition;
     if table.is_view() {
         return Err(format!("{name} is a view"));
     }

@@ -157,7 +157,8 @@ impl ShardTasks {
         lost: impl FnOnce(String) -> T + Send + 'static,
     ) -> BoxFuture<T> {
         let (reply, response) = oneshot::channel();
-        let (sender, request) = (self.sender.clone(), make(reply));
+        let sender = self.sender.clone();
+        let request = make(reply);
         Box::pin(async move {
             if sender.send(request).await.is_err() {
                 return lost("the proxy is shutting down".to_string());

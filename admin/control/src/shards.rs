@@ -106,10 +106,13 @@ fn handle_for(
     shard: &catalog::Shard,
     own: &OwnAccounts,
 ) -> Result<ShardHandle, OpenShardsError> {
-    let (name, (host, port)) = (&*shard.name, shard.primary().address());
+    let name = &*shard.name;
+    let (host, port) = shard.primary().address();
     privileged.term = PrimaryTerm::new(shard.term);
     privileged.term.set_marked(shard.replication.is_marked);
-    (privileged.shard, privileged.host, privileged.port) = (name.into(), host.into(), port);
+    privileged.shard = name.into();
+    privileged.host = host.into();
+    privileged.port = port;
     let (login, manager) = if !is_manager {
         (privileged, None)
     } else {
@@ -209,7 +212,8 @@ pub async fn open(
     service: &Service,
     own: &OwnAccounts,
 ) -> Result<(ShardDirectory, Vec<ShardConfig>), OpenShardsError> {
-    let (meta, mut deferred) = (service.handle(), Vec::new());
+    let meta = service.handle();
+    let mut deferred = Vec::new();
     identify_cluster(&*meta, configured, timing.timeouts).await?;
     let mut shards = HashMap::new();
     let mut unchecked = Vec::new();
@@ -246,7 +250,9 @@ pub async fn open(
                 current
             }
             _ => {
-                let (name, host, port) = (s.name.clone(), s.host.clone(), s.port);
+                let name = s.name.clone();
+                let host = s.host.clone();
+                let port = s.port;
                 let put = catalog::Command::PutShard { name, host, port };
                 if !current.databases.is_empty() && current.shard_named(&s.name).is_none() {
                     let login = s.privileged_login(timing.timeouts)?;
@@ -297,14 +303,12 @@ pub async fn open_postgres(
     (service, own): (&Service, &OwnAccounts),
 ) -> Result<(), OpenShardsError> {
     let meta = service.handle();
-    let (catalog, logins) = (
-        meta.watch().borrow().clone(),
-        Logins {
-            config,
-            meta: &*meta,
-            shards,
-        },
-    );
+    let catalog = meta.watch().borrow().clone();
+    let logins = Logins {
+        config,
+        meta: &*meta,
+        shards,
+    };
     for shard in catalog
         .shards
         .values()
@@ -325,7 +329,8 @@ async fn initial_server_kind(
     meta: &dyn MetaService,
     shards: &HashMap<String, ShardHandle>,
 ) -> ServerKind {
-    let (kind, catalog) = (ServerKind::default(), meta.watch().borrow().clone());
+    let kind = ServerKind::default();
+    let catalog = meta.watch().borrow().clone();
     let case = kind.name_case();
     if catalog.databases.is_empty() && !catalog.lower_case_names {
         name_case::read_from_shards(shards.values(), case).await;

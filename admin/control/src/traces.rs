@@ -23,7 +23,8 @@ pub async fn export(statements: &mut mpsc::Receiver<TracedStatement>, endpoint: 
         Ok(client) => client,
         Err(error) => return tracing::error!(%error, "tracing.endpoint cannot be used"),
     };
-    let (mut lost, mut last_warning) = (0, None::<Instant>);
+    let mut lost = 0;
+    let mut last_warning = None::<Instant>;
     loop {
         let mut batch = Vec::new();
         if statements.recv_many(&mut batch, BATCH_MAX).await == 0 {

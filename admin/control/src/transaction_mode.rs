@@ -107,9 +107,12 @@ async fn restrictions_on(
 
 /// Reports the effective mode, the tables that it restricts, and MariaDB replicas that XA could stop.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
-    let (catalog, flavor, subject) = (cluster.catalog(), cluster.flavor(), "transactions");
+    let catalog = cluster.catalog();
+    let flavor = cluster.flavor();
+    let subject = "transactions";
     let mode = TransactionMode::Auto.effective(&catalog, flavor);
-    let (name, setting) = (mode.name(), TransactionMode::setting(&catalog).name());
+    let name = mode.name();
+    let setting = TransactionMode::setting(&catalog).name();
     let text = format!("the transaction mode is {name} (transaction_mode = {setting})");
     let mut out = vec![Finding::ok(subject, text)];
     if mode == TransactionMode::Compensating && catalog.shards.len() > 1 {

@@ -62,7 +62,8 @@ fn view(catalog: &Catalog, waiting: &InDoubtBranch) -> InDoubtBranchView {
 
 /// Returns the outcome of one transaction, as recorded on its coordinator shard.
 pub(crate) async fn show(cluster: &Cluster, name: &str) -> Result<TransactionView, MetaError> {
-    let (gid, catalog) = (gid(name)?, cluster.catalog());
+    let gid = gid(name)?;
+    let catalog = cluster.catalog();
     let mut servers = ShardConnections::new(&cluster.shards, &catalog);
     let record = in_doubt::coordinator_state(&mut servers, gid).await;
     let (status, description) = in_doubt::status(gid, &record, cluster.decision_retention);
@@ -79,7 +80,8 @@ pub(crate) async fn resolve(
     cluster: &Cluster,
     request: &ResolveParams,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
-    let (gid, catalog) = (gid(&request.transaction)?, cluster.catalog());
+    let gid = gid(&request.transaction)?;
+    let catalog = cluster.catalog();
     let mut servers = ShardConnections::new(&cluster.shards, &catalog);
     let decision = if request.keep {
         Decision::Committed

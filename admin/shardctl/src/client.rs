@@ -155,8 +155,10 @@ impl Client {
         is_read: bool,
         request: impl AsyncFn(&str) -> Result<T, HttpError>,
     ) -> Result<T, CliError> {
-        let (first, count) = (self.preferred.load(Ordering::Relaxed), self.endpoints.len());
-        let (mut errors, mut code) = (Vec::new(), 1);
+        let first = self.preferred.load(Ordering::Relaxed);
+        let count = self.endpoints.len();
+        let mut errors = Vec::new();
+        let mut code = 1;
         for n in (first..count).chain(0..first) {
             self.check_encrypted(&self.endpoints[n])?;
             let error = match request(&self.endpoints[n]).await {

@@ -34,7 +34,8 @@ fn invalid(why: String) -> ApiError {
 
 /// Builds the 403 response for a caller whose role is insufficient.
 pub(super) fn forbidden(role: AccessRole, needed: AccessRole) -> ApiError {
-    let (role, needed) = (role.name(), needed.name());
+    let role = role.name();
+    let needed = needed.name();
     let why =
         format!("this request requires the role {needed}, but the caller has the role {role}");
     (StatusCode::FORBIDDEN, Json(Rejected::Invalid(why).into()))

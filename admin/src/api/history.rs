@@ -35,10 +35,8 @@ struct RangeParams {
 
 impl RangeParams {
     async fn read(&self, app: &App, selection: Selection) -> Result<ClusterHistory, ApiError> {
-        let (from, to) = (
-            self.from.as_deref().unwrap_or("now-1h"),
-            self.to.as_deref().unwrap_or("now"),
-        );
+        let from = self.from.as_deref().unwrap_or("now-1h");
+        let to = self.to.as_deref().unwrap_or("now");
         let range = TimeRange::parse(from, to, now_ms() / 1_000);
         let range = range.map_err(|e| {
             (

@@ -16,7 +16,8 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 /// List the unique keys that lack their table's sharding key.
 #[utoipa::path(get, path = "/v1/indexes", responses((status = 200, body = Vec<IndexView>)))]
 async fn list_indexes(State(app): State<App>) -> ApiResult<Vec<IndexView>> {
-    let (catalog, mut views) = (app.catalog(), Vec::new());
+    let catalog = app.catalog();
+    let mut views = Vec::new();
     for table in catalog.tables.values() {
         let keys = table.definition.unique_keys.iter();
         views.extend(keys.filter_map(|key| IndexView::new(&catalog, table, key)));

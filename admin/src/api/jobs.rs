@@ -67,7 +67,8 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
         progress,
     };
     view.parts = job.progress().into_iter().map(part).collect();
-    let (done, all) = (job.done_shards(), view.parts.len());
+    let done = job.done_shards();
+    let all = view.parts.len();
     if all > 0 {
         view.progress = format!("{done} of {all} shards");
     }
@@ -79,7 +80,8 @@ fn add_copy_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {
         view.state = "paused".to_string();
     } else if let Some(progress) = state.provisioning.get(&lease.id) {
         view.bytes = Some((progress.done_bytes, progress.total_bytes));
-        let (done, total) = (progress.done_bytes >> 20, progress.total_bytes >> 20);
+        let done = progress.done_bytes >> 20;
+        let total = progress.total_bytes >> 20;
         view.progress = match total {
             0 => progress.stage.clone(),
             _ => format!("{}: {done} of about {total} MiB", progress.stage),
@@ -100,5 +102,6 @@ fn add_reshard_progress(view: &mut JobView, state: &MetaState, (id, reshard): (J
         name: table.name,
     };
     view.parts = progress.tables.into_iter().map(part).collect();
-    (view.progress, view.last_error) = (progress.stage, progress.last_error);
+    view.progress = progress.stage;
+    view.last_error = progress.last_error;
 }

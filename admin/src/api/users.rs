@@ -21,7 +21,8 @@ async fn list_users(State(app): State<App>) -> ApiResult<Vec<UserView>> {
 }
 
 fn view((name, user): (&String, &User)) -> UserView {
-    let (policy, now_ms) = (&user.policy, meta_client::clock::now_ms());
+    let policy = &user.policy;
+    let now_ms = meta_client::clock::now_ms();
     let status = [
         (user.is_role, "role"),
         (policy.is_locked, "locked"),

@@ -127,7 +127,8 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
 /// Returns true if the request's Origin header matches its Host header.
 fn is_same_origin(headers: &HeaderMap) -> bool {
     let text = |name| headers.get(name).and_then(|v| v.to_str().ok());
-    let (origin, host) = (text(header::ORIGIN), text(header::HOST));
+    let origin = text(header::ORIGIN);
+    let host = text(header::HOST);
     let origin = origin.and_then(|o| o.split_once("://")).map(|(_, at)| at);
     origin.is_some() && origin == host
 }
@@ -182,7 +183,8 @@ pub(super) async fn check(
     http_listener::mark_authenticated(&request);
     let needed = required_for_request(request.method(), request.uri().path());
     if caller.role < needed {
-        let (role, needed) = (caller.role.name(), needed.name());
+        let role = caller.role.name();
+        let needed = needed.name();
         let why = format!("this action requires the role {needed}; you are logged in as {role}");
         return (StatusCode::FORBIDDEN, why).into_response();
     }
@@ -244,7 +246,8 @@ pub(super) async fn log_in(
     let ApiAccess::Tokens(tokens) = &dashboard.access else {
         return Redirect::to("/").into_response();
     };
-    let (name, log) = (login.name.trim(), &dashboard.login_log);
+    let name = login.name.trim();
+    let log = &dashboard.login_log;
     let checked = if !is_same_origin(&headers) {
         Err(LoginRefusal::Invalid)
     } else if login.name.is_empty() {

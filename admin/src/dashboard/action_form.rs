@@ -121,13 +121,15 @@ impl ActionForm {
                 (ReshardOperation::Drain { shards }, text)
             }
             "rule" => {
-                let (table, clause) = (table()?, required("SHARD BY", &self.clause)?);
+                let table = table()?;
+                let clause = required("SHARD BY", &self.clause)?;
                 let text = format!("Change {table} to SHARD BY {clause}");
                 let tables = vec![TableRule { table, clause }];
                 (ReshardOperation::Rules { tables }, text)
             }
             "partition" => {
-                let (table, shard) = (table()?, shard()?);
+                let table = table()?;
+                let shard = shard()?;
                 let partition = required("Partition", &self.partition)?;
                 let text = format!("Move partition {partition} of {table} to shard {shard}");
                 let moved = ReshardOperation::Move {
@@ -138,7 +140,9 @@ impl ActionForm {
                 (moved, text)
             }
             "key" => {
-                let (table, key, shard) = (table()?, required("Key", &self.key)?, shard()?);
+                let table = table()?;
+                let key = required("Key", &self.key)?;
+                let shard = shard()?;
                 let text = format!("Move key {key} of {table} to shard {shard}");
                 (ReshardOperation::Key { table, key, shard }, text)
             }

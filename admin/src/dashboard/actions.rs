@@ -129,7 +129,8 @@ fn forbidden(dashboard: &Dashboard, form: &ActionForm, action: &Action) -> Optio
     if role() >= needed {
         return None;
     }
-    let (role, needed) = (role().name(), needed.name());
+    let role = role().name();
+    let needed = needed.name();
     let why = format!("this action requires the role {needed}; you are logged in as {role}");
     let page = result_page(dashboard, &action.title, form.page(), Err(why));
     Some((StatusCode::FORBIDDEN, page).into_response())
@@ -156,7 +157,9 @@ async fn preview_page(
     form: ActionForm,
     mut cautions: Vec<String>,
 ) -> Response {
-    let (catalog, who, page) = (dashboard.current_catalog(), audit_name(), form.page());
+    let catalog = dashboard.current_catalog();
+    let who = audit_name();
+    let page = form.page();
     let action = match form.to_action(&catalog) {
         Ok(action) => action,
         Err(why) => return result_page(dashboard, "Invalid action", page, Err(why)),
@@ -164,7 +167,8 @@ async fn preview_page(
     if let Some(response) = forbidden(dashboard, &form, &action) {
         return response;
     }
-    let (mut notes, mut has_passed) = (Vec::new(), false);
+    let mut notes = Vec::new();
+    let mut has_passed = false;
     if let Some(command) = &action.command {
         let request = CommandRequest {
             command: command.clone(),
@@ -172,7 +176,8 @@ async fn preview_page(
             expected_epoch: None,
         };
         match dashboard.controller.execute(&who, request).await {
-            Ok(response) => (notes, has_passed) = (response.notes, true),
+            Ok(response) => { notes = response.notes;
+                            has_passed = true; },
             Err(why) if can_wait(command, &catalog) => cautions.push(format!(
                 "The job cannot cut over right now: {why}. If you confirm, it cuts over as soon as it can."
             )),
@@ -245,7 +250,8 @@ pub(super) async fn confirm(
             "the action was interrupted ({e}); check on the Audit page whether it was executed"
         ))
     });
-    let (action, page) = (&found.action, found.form.page());
+    let action = &found.action;
+    let page = found.form.page();
     let result = match outcome {
         Outcome::Stale => {
             return preview_page(&dashboard, found.form.clone(), vec![STALE.to_string()]).await;

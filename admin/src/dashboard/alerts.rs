@@ -38,7 +38,8 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
 }
 
 fn page(dashboard: &Dashboard, notice: Option<Result<String, String>>) -> Response {
-    let (alerts, now_ms) = (dashboard.controller.alerts(), now_ms());
+    let alerts = dashboard.controller.alerts();
+    let now_ms = now_ms();
     let row = |alert: AlertEvent| AlertRow {
         since: formatting::ago(alert.since_ms, now_ms),
         until: alert.until_ms.map(|until| formatting::ago(until, now_ms)),

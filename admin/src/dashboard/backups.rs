@@ -149,7 +149,8 @@ async fn jobs(dashboard: &Dashboard) -> Vec<(u64, String, String, String)> {
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let (mut layout, now) = (dashboard.layout("Backups", "/backups"), now_ms());
+    let mut layout = dashboard.layout("Backups", "/backups");
+    let now = now_ms();
     let overview = dashboard
         .controller
         .backups()

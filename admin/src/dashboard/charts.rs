@@ -79,7 +79,8 @@ fn axis_top(max: f64) -> f64 {
 fn path(points: impl Iterator<Item = (f64, Option<f64>)>) -> String {
     let position =
         |(x, y): (f64, Option<f64>)| Some(format!("{:.0} {:.0}", x * SIDE, (1.0 - y?) * SIDE));
-    let (mut lines, mut dots) = (String::new(), String::new());
+    let mut lines = String::new();
+    let mut dots = String::new();
     for run in Vec::from_iter(points.map(position)).split(Option::is_none) {
         match &Vec::from_iter(run.iter().flatten().map(String::as_str))[..] {
             [] => {}
@@ -165,7 +166,9 @@ impl<'a> TimeAxis<'a> {
 
     /// The position in percent and the text of each label.
     pub(super) fn labels(&self) -> Vec<(String, String)> {
-        let (m, h, d) = (MINUTE_S, HOUR_S, DAY_S);
+        let m = MINUTE_S;
+        let h = HOUR_S;
+        let d = DAY_S;
         let round = [
             15,
             30,
@@ -210,7 +213,8 @@ impl<'a> TimeAxis<'a> {
     /// Renders a chart.
     pub(super) fn chart(&self, title: &str, unit: Unit, lines: &[Line]) -> String {
         let all = lines.iter().flat_map(|(_, values)| values.iter().flatten());
-        let (top, steps) = (axis_top(all.fold(0.0, |a, b| b.max(a))), self.steps());
+        let top = axis_top(all.fold(0.0, |a, b| b.max(a)));
+        let steps = self.steps();
         let xs = Vec::from_iter(
             steps
                 .iter()

@@ -64,7 +64,8 @@ fn figures(both: [&StatementStats; 2]) -> [[String; 2]; 3] {
 }
 
 fn regression(r: &Regression<'_>) -> RegressionRow {
-    let (before, after) = (&r.before.stats, &r.after.stats);
+    let before = &r.before.stats;
+    let after = &r.after.stats;
     RegressionRow {
         id: r.after.id.to_string(),
         text: formatting::shorten(&r.after.text, TEXT_CHARS_MAX),
@@ -91,7 +92,8 @@ pub(super) async fn show(
     State(dashboard): State<Dashboard>,
     Query(params): Query<Params>,
 ) -> Response {
-    let (page, proxies) = (PageRange::current(), dashboard.controller.proxies());
+    let page = PageRange::current();
+    let proxies = dashboard.controller.proxies();
     let period = proxies.history(page.resolve(), Selection::Digests).await;
     let range = period.report.range.rounded(MINUTE_S);
     let asked = match (params.baseline_from.trim(), params.baseline_to.trim()) {

@@ -63,10 +63,8 @@ pub(super) async fn show(
     let Ok(id) = digest.parse::<DigestId>() else {
         return (StatusCode::NOT_FOUND, "invalid digest id").into_response();
     };
-    let (proxies, range) = (
-        dashboard.controller.proxies(),
-        PageRange::current().resolve(),
-    );
+    let proxies = dashboard.controller.proxies();
+    let range = PageRange::current().resolve();
     let slowest = Selection::Slow {
         digest: Some(id),
         order: SlowOrder::Slowest,
@@ -82,7 +80,8 @@ pub(super) async fn show(
     let Some(digest) = history.report.digests.get(id) else {
         return html(&Unknown { layout });
     };
-    let (stats, totals) = (&digest.stats, &digest.stats.totals);
+    let stats = &digest.stats;
+    let totals = &digest.stats.totals;
     let times = [
         ("average", totals.mean_us()),
         ("p50", stats.quantile_us(500)),

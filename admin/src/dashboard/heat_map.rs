@@ -60,7 +60,8 @@ pub(super) fn render(group: &TableGroup, report: &HistoryReport) -> String {
                 .map(|(at_s, point)| (at_s, point.map(|p| (count(p), report.seconds_of(at_s))))),
         )
     };
-    let (loads, axis) = (Vec::from_iter(rows.iter().map(loads)), TimeAxis::of(report));
+    let loads = Vec::from_iter(rows.iter().map(loads));
+    let axis = TimeAxis::of(report);
     let qps = |(count, seconds): (u64, u64)| count as f64 / seconds as f64;
     let all = loads.iter().flatten().filter_map(|(_, load)| *load);
     let Some(max) = all

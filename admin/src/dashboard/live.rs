@@ -70,7 +70,8 @@ impl Dashboard {
     ) -> Sse<impl Stream<Item = Result<Event, Infallible>>> {
         let render = Arc::new(render);
         send_every(SECOND, move || {
-            let (dashboard, render) = (self.clone(), render.clone());
+            let dashboard = self.clone();
+            let render = render.clone();
             async move { render(&dashboard, &*dashboard.snapshot().await) }
         })
     }

@@ -79,7 +79,8 @@ fn tree(waits: &[LockWaitView]) -> Vec<Node<'_>> {
         .map(|w| (&w.client, key(&w.client, &w.wait.shard)));
     let mut todo = Vec::from_iter(roots.chain(rest).map(|(client, key)| (0, client, key)));
     todo.reverse();
-    let (mut nodes, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut nodes = Vec::new();
+    let mut seen = BTreeSet::new();
     while let Some((depth, client, own)) = todo.pop().filter(|_| nodes.len() < ROWS_MAX) {
         if !seen.insert(own) {
             continue;

@@ -96,7 +96,8 @@ fn latency(now: &LoadTotals) -> (String, String) {
 fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
     let seconds = &snapshot.load.seconds;
     let last = &seconds[seconds.len().saturating_sub(CURRENT_WINDOW_S)..];
-    let (now, all) = (sum(last), sum(seconds));
+    let now = sum(last);
+    let all = sum(seconds);
     let n = now.latency.count();
     let plain = |name, value, unit, note| Tile {
         name,
@@ -110,7 +111,8 @@ fn tiles(snapshot: &Snapshot, shards: &[ShardHealth]) -> Vec<Tile> {
     let busy = snapshot.sessions.sessions.iter();
     let busy = busy.filter(|s| s.statement.is_some()).count() as u64;
     let up = shards.iter().filter(|s| s.error.is_none()).count();
-    let (reachable, unreachable) = (snapshot.load.proxies, snapshot.load.unreachable.len());
+    let reachable = snapshot.load.proxies;
+    let unreachable = snapshot.load.unreachable.len();
     vec![
         plain(
             "Statements",

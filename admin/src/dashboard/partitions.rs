@@ -217,7 +217,8 @@ impl PartitionData<'_> {
         };
         let mut cells: Vec<_> = all.chunks(together).map(cell).collect();
         let most = |of: fn(&StripCell) -> u64| cells.iter().map(of).max().unwrap_or(0);
-        let (load, bytes) = (most(|c| c.load), most(|c| c.bytes));
+        let load = most(|c| c.load);
+        let bytes = most(|c| c.bytes);
         for cell in &mut cells {
             cell.heat = formatting::percent(cell.load, load);
             cell.fill = formatting::percent(cell.bytes, bytes);
@@ -226,7 +227,8 @@ impl PartitionData<'_> {
     }
 
     fn row(&self, m: &PartitionStats<'_>, sum: PartitionLoad) -> PartitionRow {
-        let (p, load) = (m.partition, m.load);
+        let p = m.partition;
+        let load = m.load;
         // Servers report sizes per table, not per partition.
         let shared = match m.partitions_on_shard {
             0 | 1 => String::new(),

@@ -87,10 +87,8 @@ fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
 
 async fn page(dashboard: Dashboard, notice: Option<Result<String, String>>) -> Response {
     let snapshot = dashboard.snapshot().await;
-    let (unreachable, stale) = (
-        &snapshot.sessions.unreachable,
-        snapshot.sessions.stale.as_ref(),
-    );
+    let unreachable = &snapshot.sessions.unreachable;
+    let stale = snapshot.sessions.stale.as_ref();
     html(&Running {
         layout: dashboard
             .layout("Running", "/running")

@@ -173,10 +173,8 @@ pub(super) async fn show(
         .proxies()
         .history(range.resolve(), Selection::Digests)
         .await;
-    let (digests, count) = (
-        &history.report.digests,
-        history.report.summary.stats.totals.count,
-    );
+    let digests = &history.report.digests;
+    let count = history.report.summary.stats.totals.count;
     let mut found = digests.sorted(params.order());
     found.retain(|d| params.matches(d));
     let rows = rows(&dashboard, &history, &found[..found.len().min(ROWS_MAX)]).await;

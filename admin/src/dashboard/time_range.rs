@@ -55,7 +55,8 @@ impl PageRange {
                 .filter(|value| !value.is_empty())
                 .unwrap_or(default.to_string())
         };
-        let (from, to) = (take("from", FROM_DEFAULT), take("to", NOW));
+        let from = take("from", FROM_DEFAULT);
+        let to = take("to", NOW);
         let canonical = |text: String, at_s| {
             if text.starts_with(NOW) {
                 text.replace('+', "")

@@ -304,7 +304,8 @@ impl Diagram {
         (x, y): (usize, usize),
         trunk_top: usize,
     ) {
-        let (top, mut lefts) = (y + CAPTION, Vec::new());
+        let top = y + CAPTION;
+        let mut lefts = Vec::new();
         for (n, instance) in row.instances.iter().enumerate() {
             let earlier = row.instances.iter().take(n);
             let slot = earlier.filter(|i| i.zone == instance.zone).count();
@@ -316,8 +317,10 @@ impl Diagram {
         let Some(primary) = row.instances.iter().position(|i| i.is_primary()) else {
             return;
         };
-        let (from, bottom) = (lefts[primary], top + NODE_HEIGHT);
-        let (entry, branch) = (from + NODE_WIDTH - 20, y - ROW_GAP / 2);
+        let from = lefts[primary];
+        let bottom = top + NODE_HEIGHT;
+        let entry = from + NODE_WIDTH - 20;
+        let branch = y - ROW_GAP / 2;
         self.arrows.push(Arrow {
             line: format!("M{TRUNK_X} {trunk_top}V{branch}H{entry}V{}", top - 4),
             x: entry,
@@ -339,7 +342,8 @@ impl Diagram {
             } else {
                 from + 20 + 2 * LANE * lane
             };
-            let (end, depth) = (to + 16, bottom + FIRST_LANE + LANE * lane);
+            let end = to + 16;
+            let depth = bottom + FIRST_LANE + LANE * lane;
             let (label, style) = replication(replica);
             self.arrows.push(Arrow {
                 line: format!("M{start} {bottom}V{depth}H{end}V{}", bottom + 4),
@@ -362,7 +366,8 @@ fn lay_out(
     let mut diagram = Diagram::default();
     let drawn = &proxies[..proxies.len().min(PROXIES_MAX)];
     let (right, proxies_bottom) = diagram.add_tier(1, "Proxies", drawn);
-    let (left, middle) = (right + 4 * GAP, 1 + CAPTION + NODE_HEIGHT / 2);
+    let left = right + 4 * GAP;
+    let middle = 1 + CAPTION + NODE_HEIGHT / 2;
     let (width, metadata_bottom) = diagram.add_tier(left, "Metadata service", metadata);
     diagram.arrows.push(Arrow {
         line: format!("M{right} {middle}H{}", left - 4),
@@ -373,7 +378,8 @@ fn lay_out(
         class: "route".to_string(),
     });
     let bottom = proxies_bottom.max(metadata_bottom);
-    (diagram.width, diagram.height) = (width + 1, bottom + 1);
+    diagram.width = width + 1;
+    diagram.height = bottom + 1;
     let rows = shard_rows(shards, instances);
     diagram.add_shards(&rows, bottom + GAP, proxies_bottom);
     diagram.summary = format!(
@@ -411,7 +417,8 @@ mod tests {
 
     /// Lays out shards that have one instance in each of `zones`. The primaries are in different zones.
     fn diagram_of(count: usize, zones: &[&str]) -> Diagram {
-        let (mut shards, mut instances) = (Vec::new(), Vec::<InstanceView>::new());
+        let mut shards = Vec::new();
+        let mut instances = Vec::<InstanceView>::new();
         for s in 0..count {
             shards.push(ShardHealth {
                 name: format!("s{s}"),
@@ -423,7 +430,8 @@ mod tests {
             });
             for n in 0..zones.len() {
                 let role = if n == 0 { "primary" } else { "replica" };
-                let (name, zone) = (format!("s{s}-{n}"), zones[(s + n) % zones.len()]);
+                let name = format!("s{s}-{n}");
+                let zone = zones[(s + n) % zones.len()];
                 let view = serde_json::json!({
                     "name": name, "shard": shards[s].name, "address": "", "role": role, "zone": zone,
                     "evacuated": false, "state": "active", "reachable": true, "replicating": true,

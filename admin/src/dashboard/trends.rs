@@ -130,7 +130,8 @@ async fn load_charts(
 
 /// Renders the section, and returns what it covers.
 pub(super) async fn render(dashboard: &Dashboard, page: &PageRange) -> (String, Coverage) {
-    let (range, proxies) = (page.resolve(), dashboard.controller.proxies());
+    let range = page.resolve();
+    let proxies = dashboard.controller.proxies();
     let (load, all) = tokio::join!(
         proxies.history(range, Selection::Load),
         proxies.history(range, Selection::Digests)
@@ -159,7 +160,8 @@ pub(super) async fn live(State(dashboard): State<Dashboard>) -> impl IntoRespons
     let range = PageRange::current();
     let pause_s = (range.resolve().length_s() / UPDATES_PER_RANGE).clamp(UPDATE_S.0, UPDATE_S.1);
     send_every(Duration::from_secs(pause_s), move || {
-        let (dashboard, range) = (dashboard.clone(), range.clone());
+        let dashboard = dashboard.clone();
+        let range = range.clone();
         async move { render(&dashboard, &range).await.0 }
     })
 }

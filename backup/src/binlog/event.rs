@@ -174,12 +174,11 @@ impl EventReader {
         r.bytes(13, "event header")?;
         let flags = r.u16("event flags")?;
         r.bytes(8, "thread id and duration")?;
-        let (database, has_failed) = (r.u8("database name length")?, r.u16("error code")? != 0);
+        let database = r.u8("database name length")?;
+        let has_failed = r.u16("error code")? != 0;
         let status = r.u16("status variables length")?;
-        let (status, database) = (
-            r.bytes(status.into(), "status")?,
-            r.bytes(database.into(), "database")?,
-        );
+        let status = r.bytes(status.into(), "status")?;
+        let database = r.bytes(database.into(), "database")?;
         r.u8("database name terminator")?;
         let text = r.rest();
         let xid = |verb: &[u8]| text.strip_prefix(verb).map(<[u8]>::to_ascii_lowercase);

@@ -195,7 +195,8 @@ impl Replay {
             (true, false) => Treatment::Apply,
         };
         self.branch = is_branch.then(Vec::new);
-        (self.has_begun, self.separator_at) = (false, None);
+        self.has_begun = false;
+        self.separator_at = None;
         self.table_maps.clear();
     }
 
@@ -259,7 +260,8 @@ impl Replay {
     }
 
     fn add_statement(&mut self, statement: &LoggedStatement<'_>) -> Result<(), Unreplayable> {
-        let (text, earlier) = (statement.text, std::mem::take(&mut self.assignments));
+        let text = statement.text;
+        let earlier = std::mem::take(&mut self.assignments);
         let mut expected = (!statement.has_failed).then_some(&[][..]);
         if text.starts_with(b"SAVEPOINT ") || text.starts_with(b"ROLLBACK TO ") {
             self.emit(Step::Sql(text.to_vec(), expected));
@@ -271,7 +273,8 @@ impl Replay {
             if !ha::snapshot::is_definer(&String::from_utf8_lossy(text)) {
                 return Ok(());
             }
-            (self.treatment, expected) = (Treatment::Apply, expected.and(Some(STALE_GRANT)));
+            self.treatment = Treatment::Apply;
+            expected = expected.and(Some(STALE_GRANT));
         }
         if !statement.database.is_empty() {
             let select = format!(

@@ -12,7 +12,9 @@ pub(super) fn assignments(
     statement: &LoggedStatement<'_>,
     mariadb: bool,
 ) -> Result<Vec<String>, Malformed> {
-    let (mut r, mut out, mut micros) = (Reader::new(statement.status), Vec::new(), 0);
+    let mut r = Reader::new(statement.status);
+    let mut out = Vec::new();
+    let mut micros = 0;
     while !r.is_empty() {
         match r.u8("status variable")? {
             0 => {

@@ -140,7 +140,8 @@ async fn dump(
     (shard, instance): (&Shard, &Instance),
     chunks: &mut ChunkWriter<'_>,
 ) -> Result<GtidSet, BackupError> {
-    let (progress, waiting) = (&cx.progress, &Cell::new(Some(Instant::now())));
+    let progress = &cx.progress;
+    let waiting = &Cell::new(Some(Instant::now()));
     let login = Login {
         host: instance.host.as_str().into(),
         port: instance.port,

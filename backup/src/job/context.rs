@@ -120,7 +120,8 @@ impl JobContext {
 
     /// Fails if the catalog is no longer at `epoch`.
     pub(super) async fn report_progress(&self, epoch: Option<u64>) -> Result<(), MetaError> {
-        let (job, progress) = (self.lease.id, self.progress.get());
+        let job = self.lease.id;
+        let progress = self.progress.get();
         let report = Change::ReportProvisionProgress { job, progress };
         self.shared
             .meta
@@ -134,7 +135,8 @@ impl JobContext {
         if self.error.borrow().as_deref() == Some(error) {
             return;
         }
-        let (job, error) = (self.lease.id, error.to_string());
+        let job = self.lease.id;
+        let error = error.to_string();
         if !error.is_empty() {
             tracing::warn!(job = job.0, error, "backup job failed");
         }

@@ -88,7 +88,8 @@ impl<'r> ManifestWriter<'r> {
         kind: ManifestKind,
         mariadb: bool,
     ) -> Result<Self, BackupError> {
-        let (started_ms, mut unique) = (now_ms(), [0; 2]);
+        let started_ms = now_ms();
+        let mut unique = [0; 2];
         aws_lc_rs::rand::fill(&mut unique).map_err(failed)?;
         let time = UtcTimestamp(started_ms)
             .date_and_time()

@@ -55,11 +55,9 @@ async fn copy(
         .stdout
         .take()
         .ok_or_else(|| failed("pg_dump has no output"))?;
-    let (mut chunks, mut piece, mut is_locked) = (
-        ChunkWriter::new(files, (&shard.name, "pgdump")),
-        vec![0; READ_BYTES],
-        false,
-    );
+    let mut chunks = ChunkWriter::new(files, (&shard.name, "pgdump"));
+    let mut piece = vec![0; READ_BYTES];
+    let mut is_locked = false;
     loop {
         let read = tokio::time::timeout(SILENCE_MAX, output.read(&mut piece)).await;
         let count = read

@@ -90,7 +90,9 @@ impl<'c> Recorder<'c> {
             crate::postgres::check_archivable(&cut.catalog)?;
         }
         self.tracks.retain(|id, _| cut.gtids.contains_key(id));
-        let (cx, files, cut) = (self.cx, &writer.files, &cut);
+        let cx = self.cx;
+        let files = &writer.files;
+        let cut = &cut;
         let parts = self.tracks.iter_mut().map(async |(id, track)| {
             let name = cut.catalog.shard_name(*id);
             let part = extend(cx, (name, track), &cut.gtids[id], files).await;
@@ -149,7 +151,8 @@ impl<'c> Recorder<'c> {
                 return Ok(cut);
             }
             cx.progress.begin("copying");
-            let (method, uses_replicas) = (self.method, self.uses_replicas);
+            let method = self.method;
+            let uses_replicas = self.uses_replicas;
             let new = new
                 .iter()
                 .filter_map(|s| cut.catalog.shards.get(&s.id).zip(cut.gtids.get(&s.id)));
@@ -201,7 +204,8 @@ async fn extend(
     {
         return Err(failed("its new primary lacks transactions of the old one"));
     }
-    let (from, mut binlog) = (track.at.to_string(), Vec::new());
+    let from = track.at.to_string();
+    let mut binlog = Vec::new();
     if !track.at.contains(target) {
         // The server closes a connection that is not read for a while.
         let reused = match &mut track.tail {

@@ -86,7 +86,8 @@ impl ScheduleRun<'_> {
         let mut ticks = tokio::time::interval(Duration::from_millis(interval_ms));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut recorder = Recorder::new(self.cx, self.schedule.options.method, true);
-        let (mut writer, mut is_resumed) = (None, false);
+        let mut writer = None;
+        let mut is_resumed = false;
         loop {
             ticks.tick().await;
             let result = async {
@@ -167,9 +168,12 @@ impl ScheduleRun<'_> {
     async fn back_up_and_expire(&self) -> Infallible {
         let every = Duration::from_secs(self.schedule.every_s);
         let review_interval = (every / 4).clamp(POLL_INTERVAL, REVIEW_INTERVAL);
-        let (mut next_review, mut next_attempt, mut last_backup_ms) =
-            (Instant::now(), Instant::now(), None);
-        let (mut was_running, mut is_own, mut has_failed) = (false, false, false);
+        let mut next_review = Instant::now();
+        let mut next_attempt = Instant::now();
+        let mut last_backup_ms = None;
+        let mut was_running = false;
+        let mut is_own = false;
+        let mut has_failed = false;
         loop {
             let is_running = self.cx.shared.catalog().backups.running_backup().is_some();
             let has_ended = std::mem::replace(&mut was_running, is_running) && !is_running;
@@ -202,7 +206,8 @@ impl ScheduleRun<'_> {
             });
             if is_due && !is_running && Instant::now() >= next_attempt {
                 next_attempt = Instant::now() + every.min(RETRY_INTERVAL);
-                (was_running, is_own) = (true, true);
+                was_running = true;
+                is_own = true;
                 self.report(1, &self.start_backup().await).await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -219,7 +224,8 @@ impl ScheduleRun<'_> {
     }
 
     async fn start_backup(&self) -> Result<(), BackupError> {
-        let (lease, options) = (self.cx.lease, self.schedule.options);
+        let lease = self.cx.lease;
+        let options = self.schedule.options;
         let start = Command::StartBackupJob(BackupJob {
             destination: self.destination.clone(),
             task: BackupTask::Create {

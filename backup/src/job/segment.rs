@@ -67,7 +67,8 @@ impl BinlogTail {
         files: &FileWriter<'_>,
     ) -> Result<Vec<StoredFile>, BackupError> {
         let mut chunks = ChunkWriter::new(files, (shard, "binlog"));
-        let (mut is_reached, mut last_change) = (at.contains(target), Instant::now());
+        let mut is_reached = at.contains(target);
+        let mut last_change = Instant::now();
         while !is_reached || !self.reader.is_between_transactions() {
             let event = self.stream.next().await.map_err(classify)?;
             match self

@@ -33,7 +33,8 @@ pub(super) async fn recover(
             let mut conn = connect(login, (host, port)).await?;
             check_primary(&mut conn, &state.catalog.cluster).await?;
             if !force {
-                let (from, to) = (part.gtids.parse().map_err(failed)?, conn.executed().await?);
+                let from = part.gtids.parse().map_err(failed)?;
+                let to = conn.executed().await?;
                 let unchanged = check_no_schema_change((shard, login), from, &to).await;
                 unchanged.map_err(|e| {
                     BackupError::Refused(format!("{e}; restore the whole cluster, or pass --force"))
@@ -99,10 +100,8 @@ async fn check_no_schema_change(
         gtids: Some(at.clone()),
     };
     let conn = ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await?;
-    let (mut stream, mut reader) = (
-        conn.read_binlog(SERVER_ID, &from).await?,
-        EventReader::default(),
-    );
+    let mut stream = conn.read_binlog(SERVER_ID, &from).await?;
+    let mut reader = EventReader::default();
     while !at.contains(end) || !reader.is_between_transactions() {
         let event = stream.next().await?;
         match reader.read(&event).map_err(failed)? {

@@ -203,7 +203,8 @@ impl RestoreTarget {
 
     /// Gives the server to the cluster of `state`. Returns a note about events that do not run.
     pub(super) async fn finish(&mut self, state: &State) -> Result<Option<String>, BackupError> {
-        let (conn, cluster) = (&mut self.conn, quote_string(&state.catalog.cluster, false));
+        let conn = &mut self.conn;
+        let cluster = quote_string(&state.catalog.cluster, false);
         for sql in [
             "SET SESSION foreign_key_checks = 0",
             "DROP DATABASE IF EXISTS shardwright_move",

@@ -140,10 +140,8 @@ fn retention_keeps_every_time_since_the_cutoff_restorable() {
     all.extend([10, 125, 260, 333].map(backup));
     let summaries = Vec::from_iter(all.iter().cloned().map(Manifest::summarize));
     assert!(summaries.iter().all(|summary| summary.points.len() == 1));
-    let (full, coarse) = (
-        Timeline::new(&all, |_| true),
-        Timeline::new(&summaries, |_| true),
-    );
+    let full = Timeline::new(&all, |_| true);
+    let coarse = Timeline::new(&summaries, |_| true);
     for cutoff in 10..=410 {
         let expired = coarse.expired(since(cutoff, 410));
         let left = Timeline::new(all.iter().filter(|m| !expired.contains(&*m.name)), |_| true);

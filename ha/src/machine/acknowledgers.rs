@@ -30,7 +30,8 @@ fn is_protected(set: &ReplicaSet<'_>) -> bool {
 
 /// Returns the replicas that should acknowledge commits.
 pub(super) fn wanted(set: &ReplicaSet<'_>) -> Members {
-    let (shard, primary) = (set.shard, set.shard.primary());
+    let shard = set.shard;
+    let primary = set.shard.primary();
     let can_join = |r: &Instance| {
         let replicates = set.status(r).is_some_and(|s| s.replicates_from(primary));
         r.is_active() && replicates && set.is_attached(r)
@@ -83,7 +84,8 @@ impl FailoverMachine {
         set: &ReplicaSet<'_>,
         wanted: &Members,
     ) -> Option<(LeaderStep, String)> {
-        let (shard, before) = (set.shard, current(set));
+        let shard = set.shard;
+        let before = current(set);
         let mut staying = shard.acknowledgers().filter(|r| wanted.contains(&r.id));
         let is_covered = staying.any(|r| set.is_confirmed(r) && set.has_caught_up(r));
         let is_member = |r: &&Instance| match (r.acknowledges, wanted.contains(&r.id)) {
@@ -116,7 +118,8 @@ impl FailoverMachine {
         set: &ReplicaSet<'_>,
         wanted: &Members,
     ) -> Vec<InstanceTask> {
-        let (shard, primary_id) = (set.shard, set.shard.primary().id);
+        let shard = set.shard;
+        let primary_id = set.shard.primary().id;
         let Some(primary) = set.primary() else {
             return Vec::new();
         };

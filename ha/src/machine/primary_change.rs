@@ -120,7 +120,8 @@ impl FailoverMachine {
         change: PrimaryChange,
         force: bool,
     ) -> Result<NextStep, String> {
-        let (shard, primary) = (set.shard, set.shard.primary());
+        let shard = set.shard;
+        let primary = set.shard.primary();
         let (PrimaryDiagnosis::Working | PrimaryDiagnosis::Demoted) = diagnose_primary(set) else {
             let why = format!(
                 "primary {} {}, which needs a failover",
@@ -218,7 +219,8 @@ impl FailoverMachine {
 
     /// Demotes the working primary, and promotes `to` once it has applied all of its transactions.
     fn hand_over(&self, set: &ReplicaSet<'_>, to: &Instance) -> Result<NextStep, String> {
-        let (primary, limit) = (set.shard.primary(), set.policy.drain);
+        let primary = set.shard.primary();
+        let limit = set.policy.drain;
         let marker = TermMarker::Demoted(set.shard.term);
         let demote = (primary.id, ServerAction::Demote(marker));
         let is_demoted = |p: &&ServerStatus| p.marker == marker && p.is_protected;
@@ -246,7 +248,8 @@ impl FailoverMachine {
 
     /// Configures the primary that the catalog already names, and its acknowledging replicas.
     fn promote(&mut self, set: &ReplicaSet<'_>, change: PrimaryChange) -> Result<NextStep, String> {
-        let (shard, primary) = (set.shard, set.shard.primary());
+        let shard = set.shard;
+        let primary = set.shard.primary();
         let failed = format!("the new primary {} could not be configured", primary.name);
         let Some(status) = set.primary() else {
             let step = without_new_primary(set);
@@ -296,7 +299,8 @@ impl FailoverMachine {
 /// That failover needs confirmed members. One that still has its marker of the previous term has acknowledged
 /// nothing since, so it can be confirmed as long as some member is known to have all earlier commits.
 fn without_new_primary(set: &ReplicaSet<'_>) -> Option<NextStep> {
-    let (term, previous) = (set.shard.term, set.shard.term.wrapping_sub(1));
+    let term = set.shard.term;
+    let previous = set.shard.term.wrapping_sub(1);
     if !set.has_failed(set.shard.primary()) {
         return Some(NextStep::Wait);
     }
@@ -314,7 +318,8 @@ fn without_new_primary(set: &ReplicaSet<'_>) -> Option<NextStep> {
 
 /// Returns the step that makes an instance the primary.
 fn new_term(set: &ReplicaSet<'_>, (to, status): (&Instance, &ServerStatus)) -> NextStep {
-    let (shard, old) = (set.shard, set.shard.primary());
+    let shard = set.shard;
+    let old = set.shard.primary();
     let mut others = members(set);
     others.extend(set.primary().map(|status| (old, status)));
     others.retain(|(i, s)| i.id != to.id && i.is_active() && status.executed.contains(&s.executed));

@@ -37,7 +37,8 @@ impl FailoverMachine {
     /// Returns the next change to a replica's state, with its audit record.
     pub(super) fn next_membership(&self, set: &ReplicaSet<'_>) -> Option<(LeaderStep, String)> {
         set.shard.replicas().iter().find_map(|replica| {
-            let (id, name) = (replica.id, &replica.name);
+            let id = replica.id;
+            let name = &replica.name;
             let is_final = set.earlier(replica).is_some_and(is_fenced);
             let errant = set.errant(replica).filter(|_| is_final);
             match (&replica.state, errant) {

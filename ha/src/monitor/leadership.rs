@@ -43,7 +43,8 @@ impl Monitor {
 
     /// Becomes the leader if there is none, or if its lease has expired.
     pub(super) async fn take_over(&self, catalog: &Catalog) {
-        let (to, instead_of) = ((self.incarnation)(), catalog.failover_leader);
+        let to = (self.incarnation)();
+        let instead_of = catalog.failover_leader;
         let Ok(Ok(proxies)) = tokio::time::timeout(META_TIMEOUT, self.meta.proxies()).await else {
             return;
         };

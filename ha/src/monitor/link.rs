@@ -63,7 +63,8 @@ impl Link {
 
     /// Closes the connection, which may have a request in flight, and with it releases the leader lock.
     pub(super) fn close(&mut self) {
-        (self.server, self.locked_for) = (None, 0);
+        self.server = None;
+        self.locked_for = 0;
     }
 
     /// Returns the connection, if it may be used for changes.
@@ -81,7 +82,8 @@ impl Link {
         match within(Duration::from_secs(u64::from(LOCK_WAIT_S) + 1), lock).await {
             Ok(()) => return true,
             Err(InstanceError::Unexpected(why)) => {
-                (self.lock_refusal, self.locked_for) = (Some(why), 0)
+                self.lock_refusal = Some(why);
+                self.locked_for = 0;
             }
             Err(error) => {
                 tracing::debug!(%error, "cannot take the leader lock of an instance");
@@ -159,7 +161,8 @@ impl Link {
     /// Connects in the background. Returns `None` while that is still going on.
     async fn reconnect(&mut self, login: &InstanceLogin) -> Option<Result<(), InstanceError>> {
         let task = self.connecting.get_or_insert_with(|| {
-            let (login, (host, port)) = (login.clone(), self.address.clone());
+            let login = login.clone();
+            let (host, port) = self.address.clone();
             tokio::task::spawn_local(within(CONNECT_TIMEOUT, async move {
                 let mut server = InstanceConn::connect(&login, (&host, port)).await?;
                 server.check_no_probe_hangs().await?;

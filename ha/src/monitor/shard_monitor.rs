@@ -401,7 +401,8 @@ impl ShardMonitor {
 /// Returns true unless a failover may have happened that this proxy has not heard of. Every automatic one
 /// first stops all acknowledging replicas. A primary that does not respond serves no stale rows either.
 fn is_term_witnessed(set: &ReplicaSet<'_>) -> bool {
-    let (shard, primary) = (set.shard, set.shard.primary());
+    let shard = set.shard;
+    let primary = set.shard.primary();
     let mut acknowledgers = set.reachable_replicas().filter(|(r, _)| r.acknowledges);
     acknowledgers
         .any(|(_, s)| s.source_if(primary).is_some() && s.receiver() == ReceiverState::Running)

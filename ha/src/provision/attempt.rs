@@ -44,7 +44,8 @@ impl ProgressCell {
     /// Sets the byte counts. A dump can be larger than its estimate.
     pub(super) fn set_bytes(&self, done: u64, total: u64) {
         let (progress, updated_at) = &mut *self.0.borrow_mut();
-        (progress.done_bytes, progress.total_bytes) = (done, total.max(done));
+        progress.done_bytes = done;
+        progress.total_bytes = total.max(done);
         *updated_at = Instant::now();
     }
 }
@@ -95,7 +96,8 @@ impl Attempt<'_> {
             .state()
             .await
             .map_err(|e| JobError::Transient(e.to_string()))?;
-        let (job, name) = (self.lease.id, &self.target.name);
+        let job = self.lease.id;
+        let name = &self.target.name;
         let is_owned = state
             .catalog
             .provisioning_job(job)

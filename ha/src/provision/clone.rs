@@ -108,7 +108,8 @@ async fn clone(
     server: &mut InstanceConn,
     last: &LastClone,
 ) -> Result<(), JobError> {
-    let (primary, login) = (attempt.shard.primary(), attempt.login()?);
+    let primary = attempt.shard.primary();
+    let login = attempt.login()?;
     let mut donor = attempt.connect(primary).await?;
     install_plugin(&mut donor).await?;
     let donor_gtids = donor.executed().await?;

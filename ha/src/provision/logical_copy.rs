@@ -58,7 +58,8 @@ pub(super) async fn run(
     server: &mut InstanceConn,
     shards: &ShardDirectory,
 ) -> Result<(), JobError> {
-    let (shard, progress) = (attempt.shard, attempt.progress);
+    let shard = attempt.shard;
+    let progress = attempt.progress;
     let handle = shards
         .shard_or_external(&shard.name)
         .filter(|handle| handle.is_current(shard));
@@ -98,7 +99,8 @@ pub(super) async fn run(
     }
 
     progress.set_stage("copying");
-    let (state, total_bytes) = (snapshot.position.clone(), snapshot.estimated_bytes());
+    let state = snapshot.position.clone();
+    let total_bytes = snapshot.estimated_bytes();
     snapshot
         .dump(&mut Restore {
             server,

@@ -99,7 +99,8 @@ impl InstanceConn {
         filled.map_err(|_| InstanceError::Unexpected("the random generator failed".into()))?;
         // At most 32 characters, of every class that a password policy may ask for.
         let hex: String = random.iter().map(|b| format!("{b:02x}")).collect();
-        let (user, password) = (replication_user(replica), format!("Sw-7{hex}"));
+        let user = replication_user(replica);
+        let password = format!("Sw-7{hex}");
         let tls = if self.with_tls { "SSL" } else { "NONE" };
         for verb in ["CREATE USER IF NOT EXISTS", "ALTER USER"] {
             let sql = format!("{verb} '{user}'@'%' IDENTIFIED BY '{password}' REQUIRE {tls}");
@@ -258,7 +259,8 @@ impl InstanceConn {
             password,
             ..
         } = login;
-        let (host, tls) = (quote_string(&login.host, false), u8::from(self.with_tls));
+        let host = quote_string(&login.host, false);
+        let tls = u8::from(self.with_tls);
         let (change, prefix, positioning) = if self.mariadb {
             // A former primary's own transactions are not in gtid_slave_pos.
             let position = self.executed().await?.position();

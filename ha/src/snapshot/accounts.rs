@@ -54,7 +54,8 @@ fn is_local(user: &str) -> bool {
 pub(super) async fn dump(
     reader: &mut InstanceConn,
 ) -> Result<Vec<(String, Vec<u8>)>, InstanceError> {
-    let (mut creates, mut grants) = (Vec::new(), Vec::new());
+    let mut creates = Vec::new();
+    let mut grants = Vec::new();
     for (user, account) in account_names(reader).await? {
         if is_local(&user) && !is_definer(&account) {
             continue;

@@ -126,7 +126,9 @@ impl Definitions {
              FROM information_schema.TABLES WHERE {filter} ORDER BY TABLE_TYPE <> 'SEQUENCE'"
         );
         let listed: Vec<(String, String, String, String, u64)> = reader.conn.query(sql).await?;
-        let (mut tables, mut views, mut unversioned_bytes) = (Vec::new(), Vec::new(), 0);
+        let mut tables = Vec::new();
+        let mut views = Vec::new();
+        let mut unversioned_bytes = 0;
         let is_backup = purpose == SnapshotPurpose::Backup;
         for (database, table, kind, engine, size) in listed {
             let name = TableName::new(database.as_str(), table.as_str());
@@ -353,12 +355,14 @@ async fn read_object(
         "EVENT" => (text(&row, 1), text(&row, 2), 3),
         _ => (text(&row, 1), "+00:00".to_string(), 2),
     };
-    let (kind, create) = (kind.to_lowercase(), bytes(&row, index));
+    let kind = kind.to_lowercase();
+    let create = bytes(&row, index);
     if create.is_empty() {
         let why = format!("the management account may not read the definition of {kind} {name}");
         return Err(SnapshotError::Unsupported(why));
     }
-    let (charset, collation) = (text(&row, index + 1), text(&row, index + 2));
+    let charset = text(&row, index + 1);
+    let collation = text(&row, index + 2);
     Ok(StoredObject {
         kind,
         name: name.quoted(),

@@ -122,7 +122,8 @@ pub(super) async fn dump(
     packet_max: usize,
     sink: &mut impl StatementSink,
 ) -> Result<(), SnapshotError> {
-    let (name, columns) = (&table.name, &table.columns);
+    let name = &table.name;
+    let columns = &table.columns;
     let (verb, filter) = table
         .system_filter
         .as_deref()

@@ -20,12 +20,14 @@ impl World {
     /// Probes all servers and takes the next step.
     pub(crate) fn leader_round(&mut self, has_faults: bool) {
         self.run_provisioning_jobs();
-        let (shard, policy) = (self.shard().clone(), FailoverPolicy::of(&self.catalog));
+        let shard = self.shard().clone();
+        let policy = FailoverPolicy::of(&self.catalog);
         let now = Some((shard.term, shard.replication.version));
         if std::mem::replace(&mut self.leader.last_round, now) != now {
             self.leader.seen.invalidate();
         }
-        let (began, mut probes) = (self.servers.now, BTreeMap::new());
+        let began = self.servers.now;
+        let mut probes = BTreeMap::new();
         let mut instances = shard.instances().to_vec();
         self.rng.shuffle(&mut instances);
         for instance in instances {
@@ -88,7 +90,8 @@ impl World {
 
     fn run_tasks(&mut self, tasks: &[InstanceTask], has_faults: bool) {
         self.leader.seen.invalidate();
-        let (primary, mut failed) = (self.primary(), Vec::new());
+        let primary = self.primary();
+        let mut failed = Vec::new();
         for &(instance, action) in tasks {
             if self.leader.last_round.is_none() {
                 return;

@@ -47,7 +47,8 @@ impl World {
             rebuilds: 0,
             is_verbose: std::env::var_os("SHARDWRIGHT_SEED").is_some(),
         };
-        let (name, host) = ("s1".to_string(), String::new());
+        let name = "s1".to_string();
+        let host = String::new();
         world.apply(Command::PutShard {
             name,
             host,
@@ -58,7 +59,9 @@ impl World {
             instead_of: 0,
         }));
         for (port, zone) in (0..).zip(zones.iter().map(|zone| zone.to_string())) {
-            let (shard, host, instance) = ("s1".to_string(), String::new(), "s1-1".to_string());
+            let shard = "s1".to_string();
+            let host = String::new();
+            let instance = "s1-1".to_string();
             world.apply(Command::Instance(match port {
                 0 => InstanceCommand::SetZone { instance, zone },
                 _ => InstanceCommand::Add {
@@ -103,7 +106,8 @@ impl World {
         if has_faults && self.rng.u32(..60) == 0 {
             self.inject_fault();
         }
-        let (primary, term) = (self.primary(), self.shard().term);
+        let primary = self.primary();
+        let term = self.shard().term;
         if self.shard().replication.is_marked {
             self.servers.connect_proxy(primary, term);
         }
@@ -146,7 +150,8 @@ impl World {
     /// Ends all faults, and rebuilds quarantined instances as an operator would.
     fn repair(&mut self) {
         self.servers.heal();
-        let (primary, replicas) = (self.primary(), self.shard().replicas().to_vec());
+        let primary = self.primary();
+        let replicas = self.shard().replicas().to_vec();
         for replica in replicas.iter().filter(|r| !r.acknowledges) {
             if matches!(replica.state, InstanceState::Quarantined { .. }) {
                 self.servers.rebuild(replica.port.into(), primary);
@@ -166,7 +171,8 @@ impl World {
     }
 
     fn is_protected(&self) -> bool {
-        let (shard, all) = (self.shard(), &self.servers.all);
+        let shard = self.shard();
+        let all = &self.servers.all;
         let is_confirmed =
             |port: u16| all[usize::from(port)].marker == shard::TermMarker::Replica(shard.term);
         shard.replication.change.is_none()

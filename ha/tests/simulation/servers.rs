@@ -111,8 +111,10 @@ impl Server {
         if !self.is_applying {
             self.discard_relay_log();
         }
-        (self.acknowledges, self.is_reported_stopped) = (acknowledge, false);
-        (self.is_receiving, self.is_applying) = (true, true);
+        self.acknowledges = acknowledge;
+        self.is_reported_stopped = false;
+        self.is_receiving = true;
+        self.is_applying = true;
         self.refusal = None;
         true
     }
@@ -120,8 +122,10 @@ impl Server {
     fn detach(&mut self) {
         self.refusal = None;
         self.discard_relay_log();
-        (self.source, self.acknowledges) = (None, false);
-        (self.is_receiving, self.is_applying) = (false, false);
+        self.source = None;
+        self.acknowledges = false;
+        self.is_receiving = false;
+        self.is_applying = false;
     }
 }
 
@@ -173,8 +177,10 @@ impl Servers {
         server.discard_relay_log();
         server.waiting.clear();
         server.refusal = None;
-        (server.life, server.has_session) = (Life::Dead, false);
-        (server.is_read_only, server.requires_ack) = (false, false);
+        server.life = Life::Dead;
+        server.has_session = false;
+        server.is_read_only = false;
+        server.requires_ack = false;
         if self.bug != Some(Bug::MarkerSurvivesRestart) {
             server.marker = TermMarker::None;
         }
@@ -260,7 +266,8 @@ impl Servers {
             if let Some(source) = self.connection(n) {
                 self.all[n].last_heard = self.now;
                 if rng.bool() && !self.all[n].is_disk_stalled {
-                    let (known, logged) = (self.all[n].log.len(), self.all[source].applied);
+                    let known = self.all[n].log.len();
+                    let logged = self.all[source].applied;
                     let new = self.all[source].log[known..logged].to_vec();
                     self.all[n].log.extend(new);
                     self.release(source, if self.all[n].acknowledges { logged } else { 0 });
@@ -371,14 +378,16 @@ impl Servers {
         if !self.reaches(PROXY, n) {
             return false;
         }
-        let (server, bug) = (&mut self.all[n], self.bug);
+        let server = &mut self.all[n];
+        let bug = self.bug;
         match action {
             ServerAction::PrepareForPromotion => {
                 server.detach();
                 server.accounts.clear();
             }
             ServerAction::Activate { term, requires_ack } => {
-                (server.requires_ack, server.is_read_only) = (requires_ack, false);
+                server.requires_ack = requires_ack;
+                server.is_read_only = false;
                 server.marker = TermMarker::Primary(term);
             }
             ServerAction::Demote(marker) => {
@@ -387,10 +396,15 @@ impl Servers {
                     .waiting
                     .iter_mut()
                     .for_each(|commit| commit.1 &= survives);
-                (server.marker, server.has_session) = (marker, false);
-                (server.requires_ack, server.is_read_only) = (false, true);
+                server.marker = marker;
+                server.has_session = false;
+                server.requires_ack = false;
+                server.is_read_only = true;
             }
-            ServerAction::Protect => (server.requires_ack, server.is_read_only) = (false, true),
+            ServerAction::Protect => {
+                server.requires_ack = false;
+                server.is_read_only = true;
+            }
             ServerAction::RequireAck(on) => server.requires_ack = on,
             ServerAction::Disconnect(_) if bug == Some(Bug::KeepsAccount) => {}
             ServerAction::Disconnect(replica) => {
@@ -398,8 +412,10 @@ impl Servers {
             }
             ServerAction::Attach { acknowledge } => {
                 server.detach();
-                (server.marker, server.source) = (TermMarker::None, Some(primary));
-                (server.requires_ack, server.is_read_only) = (false, true);
+                server.marker = TermMarker::None;
+                server.source = Some(primary);
+                server.requires_ack = false;
+                server.is_read_only = true;
                 server.damage = server.damage.saturating_sub(1);
                 return server.start_replication(acknowledge);
             }
@@ -411,7 +427,10 @@ impl Servers {
                 server.is_reported_stopped = true;
             }
             ServerAction::StopReceiver => server.is_receiving = false,
-            ServerAction::Mute => (server.is_receiving, server.acknowledges) = (false, false),
+            ServerAction::Mute => {
+                server.is_receiving = false;
+                server.acknowledges = false;
+            }
             ServerAction::Mark(marker) => server.marker = marker,
         }
         true

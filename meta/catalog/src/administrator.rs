@@ -79,7 +79,8 @@ impl std::fmt::Debug for AdminVerifier {
 impl From<Pbkdf2Hash> for AdminVerifier {
     fn from(parts: Pbkdf2Hash) -> Self {
         let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|b| format!("{b:02x}")));
-        let (salt, hash) = (hex(&parts.salt), hex(&parts.hash));
+        let salt = hex(&parts.salt);
+        let hash = hex(&parts.hash);
         Self(format!("{SCHEME}${}${salt}${hash}", parts.iterations))
     }
 }
@@ -206,7 +207,8 @@ impl Catalog {
                         "the limit of {ADMINISTRATORS_MAX} administrators is reached: drop one first"
                     )));
                 }
-                let (role, verifier) = (*role, verifier.checked()?);
+                let role = *role;
+                let verifier = verifier.checked()?;
                 all.insert(name.clone(), Administrator { role, verifier });
             }
             AdministratorCommand::SetAdministratorRole { name, role } => {
@@ -231,7 +233,8 @@ mod tests {
     #[test]
     fn only_well_formed_administrators_are_stored() {
         let verifier = |iterations| {
-            let (salt, hash) = ([1; 16], [0xfe; 32]);
+            let salt = [1; 16];
+            let hash = [0xfe; 32];
             AdminVerifier::from(Pbkdf2Hash {
                 iterations,
                 salt,

@@ -390,7 +390,8 @@ impl Command {
                 format!("reloaded table definitions from the shards: {names}")
             }
             Command::PutTrafficRule(rule) => {
-                let (statements, effect) = (rule.describe_match(), rule.effect());
+                let statements = rule.describe_match();
+                let effect = rule.effect();
                 format!("added a traffic rule for {statements}: {effect}")
             }
             Command::DropTrafficRule { number } => format!("dropped traffic rule {number}"),

@@ -70,7 +70,8 @@ impl FromStr for DayWindow {
         }
         let minute = |text: &str| {
             let (hours, minutes) = text.split_once(':')?;
-            let (hours, minutes): (u16, u16) = (hours.parse().ok()?, minutes.parse().ok()?);
+            let hours: u16 = hours.parse().ok()?;
+            let minutes: u16 = minutes.parse().ok()?;
             (hours < 24 && minutes < 60).then_some(hours * 60 + minutes)
         };
         let ends = text.split_once('-');

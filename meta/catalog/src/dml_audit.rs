@@ -36,7 +36,8 @@ impl<'a> DmlAudit<'a> {
     /// Returns the catalog's settings, or `None` if they select neither a user nor a table.
     pub fn of(catalog: &'a Catalog) -> Option<Self> {
         let value = |name: &str| catalog.settings.get(name).map_or("", String::as_str);
-        let (users, tables) = (value("audit_dml_users"), value("audit_dml_tables"));
+        let users = value("audit_dml_users");
+        let tables = value("audit_dml_tables");
         items(users).chain(items(tables)).next().map(|_| Self {
             users,
             tables,

@@ -120,8 +120,10 @@ impl Catalog {
 
     /// Adds a PostgreSQL shard, or changes its servers. A new primary starts a new term.
     pub(crate) fn put_postgres_shard(&mut self, shard: &PostgresShard) -> Result<(), Rejected> {
-        let (name, servers) = (shard.name.as_str(), &shard.servers);
-        let (host, port) = (shard.primary.0.as_str(), shard.primary.1);
+        let name = shard.name.as_str();
+        let servers = &shard.servers;
+        let host = shard.primary.0.as_str();
+        let port = shard.primary.1;
         let invalid = |why: &str| Err(Rejected::Invalid(why.to_string()));
         let mut known = self.shards.values_mut().chain(self.joining.values_mut());
         if let Some(known) = known.find(|s| s.name == name) {

@@ -85,7 +85,8 @@ impl Catalog {
         let uses = |m: &TableMove| m.before == placement || m.after == placement;
         for (id, reshard) in &self.reshards {
             if let Some(moved) = reshard.spec.tables.iter().find(|m| uses(m)) {
-                let (object, text) = (moved.name.to_string(), reshard.spec.text.clone());
+                let object = moved.name.to_string();
+                let text = reshard.spec.text.clone();
                 return Err(Rejected::Resharding(id.0, object, text));
             }
         }
@@ -122,7 +123,9 @@ mod tests {
     use crate::{Command, ShardId, TableId, TableName};
 
     fn put(name: &str, is_external: bool) -> Command {
-        let (name, host, port) = (name.to_string(), "h".to_string(), 1);
+        let name = name.to_string();
+        let host = "h".to_string();
+        let port = 1;
         if is_external {
             Command::PutExternalServer { name, host, port }
         } else {

@@ -112,7 +112,8 @@ impl State {
         r: &Registration,
         at_ms: u64,
     ) -> Result<ChangeResult, Rejected> {
-        let (supported, format) = (r.format.max(FIRST_FORMAT), self.catalog.current_format());
+        let supported = r.format.max(FIRST_FORMAT);
+        let format = self.catalog.current_format();
         if supported < format {
             let proxy = format!("proxy {}", r.name);
             return Err(Rejected::Invalid(too_old(&proxy, supported, format)));

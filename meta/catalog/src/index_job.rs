@@ -234,7 +234,8 @@ impl Catalog {
             let interferes =
                 reshard.spec.changes_shards() || written.iter().any(|t| reshard.moves(t));
             if interferes && !matches!(reshard.phase, ReshardPhase::Cleanup(_)) {
-                let (object, text) = (table.name.to_string(), reshard.spec.text.clone());
+                let object = table.name.to_string();
+                let text = reshard.spec.text.clone();
                 return Err(Rejected::Resharding(id.0, object, text));
             }
         }

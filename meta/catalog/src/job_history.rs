@@ -211,7 +211,8 @@ impl JobHistory {
         command: &Command,
         by: (&str, u64),
     ) {
-        let (before, now) = (&before.backups.jobs, &now.backups.jobs);
+        let before = &before.backups.jobs;
+        let now = &now.backups.jobs;
         for (id, job) in now.iter().filter(|(id, _)| !before.contains_key(id)) {
             self.push(JobRecord::new(*id, JobType::Backup, &job.text(), by));
         }

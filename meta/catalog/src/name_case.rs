@@ -58,7 +58,8 @@ mod tests {
     const FOLD: Command = Command::SetNameCase { lower_case: true };
 
     fn rule(table: &str) -> Command {
-        let (table, clause) = (TableName::new("d", table), "HASH (id)".to_string());
+        let table = TableName::new("d", table);
+        let clause = "HASH (id)".to_string();
         let rule = PendingRule { clause };
         Command::PutRule { table, rule }
     }

@@ -34,12 +34,14 @@ impl PartitionChange {
 
     /// Returns true if no existing row can be affected, so that only the catalog changes.
     pub fn is_catalog_only(&self) -> bool {
-        let (before, after) = (self.before.compiled(), self.after.compiled());
+        let before = self.before.compiled();
+        let after = self.after.compiled();
         self.emptied.is_empty() && before.moved_keys(after).is_empty()
     }
 
     fn affects(&self, key: &[KeyValue]) -> bool {
-        let (before, after) = (self.before.compiled(), self.after.compiled());
+        let before = self.before.compiled();
+        let after = self.after.compiled();
         let partition = before.partition(key);
         partition.is_ok_and(|at| self.emptied.contains(&at))
             || before.shard(key) != after.shard(key)
@@ -166,7 +168,8 @@ impl Catalog {
                     return Err(Rejected::Missing(format!("table {table}")));
                 }
                 self.change_options(table, |options| {
-                    (options.interval, options.expired_below) = (interval.clone(), None);
+                    options.interval = interval.clone();
+                    options.expired_below = None;
                 });
             }
         }
@@ -192,7 +195,8 @@ impl Catalog {
         state: JobState,
     ) -> Result<(), Rejected> {
         self.start_job(new)?;
-        let (id, change) = (JobId(self.last_id), &task.change);
+        let id = JobId(self.last_id);
+        let change = &task.change;
         for name in &new.objects {
             let sharding = self.tables.get(name).and_then(|t| t.sharding());
             if !sharding.is_some_and(|s| s.group.is_placed_like(&change.before)) {

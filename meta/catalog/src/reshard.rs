@@ -485,7 +485,8 @@ impl Catalog {
         match self.reshards.iter().find(|(_, r)| blocks_new_shard(r)) {
             None => Ok(()),
             Some((id, r)) => {
-                let (object, text) = ("every shard".to_string(), r.spec.text.clone());
+                let object = "every shard".to_string();
+                let text = r.spec.text.clone();
                 Err(Rejected::Resharding(id.0, object, text))
             }
         }
@@ -497,7 +498,8 @@ impl Catalog {
         match all.find(|(_, r)| !r.spec.leaves.is_empty()) {
             None => Ok(()),
             Some((id, r)) => {
-                let (object, text) = ("every shard".to_string(), r.spec.text.clone());
+                let object = "every shard".to_string();
+                let text = r.spec.text.clone();
                 Err(Rejected::Resharding(id.0, object, text))
             }
         }
@@ -533,7 +535,8 @@ impl Catalog {
 
 /// Returns the reason why a reference table cannot be copied to a new shard, if there is one.
 fn join_obstacle(table: &Table) -> Option<String> {
-    let (name, d) = (&table.name, &table.definition);
+    let name = &table.name;
+    let d = &table.definition;
     let changing = d.foreign_keys.iter().find(|k| k.changes_rows());
     let non_local = d.triggers.iter().find(|t| !t.is_row_local());
     let what = match (changing, non_local) {

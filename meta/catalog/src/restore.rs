@@ -42,13 +42,17 @@ impl State {
         for (id, shard) in &mut catalog.shards {
             let (host, port) = addresses.get(id).cloned().unwrap_or_default();
             // Transaction ids contain the term.
-            let (disabled, term) = (shard.disabled, shard.term);
+            let disabled = shard.disabled;
+            let term = shard.term;
             let mut postgres = shard.postgres.take();
             postgres.iter_mut().for_each(|servers| {
-                (servers.hosts, servers.is_synchronous) = (vec![(host.clone(), port)], false)
+                servers.hosts = vec![(host.clone(), port)];
+                servers.is_synchronous = false;
             });
             *shard = Shard::new(*id, &shard.name, shard.primary().id, (&host, port));
-            (shard.disabled, shard.term, shard.postgres) = (disabled, term, postgres);
+            shard.disabled = disabled;
+            shard.term = term;
+            shard.postgres = postgres;
         }
         let external = std::mem::take(&mut catalog.external_servers);
         let is_external = |id: &ShardId| external.contains_key(id);

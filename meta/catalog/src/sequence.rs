@@ -138,7 +138,8 @@ impl State {
         h.joins += u64::from(h.proxies.insert(c.incarnation));
         if c.ordered && (h.is_revoked || !is_registered(&h.holder)) {
             h.term += u64::from(h.holder != c.incarnation);
-            (h.holder, h.is_revoked) = (c.incarnation, false);
+            h.holder = c.incarnation;
+            h.is_revoked = false;
         }
         let h = h.clone();
         let holder = c.ordered.then_some(h.holder);

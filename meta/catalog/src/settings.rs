@@ -229,7 +229,8 @@ impl Setting {
         if fits {
             return Ok(());
         }
-        let (name, range) = (self.name, self.range());
+        let name = self.name;
+        let range = self.range();
         let why = format!("{name} must be {article}{range}, not {value}");
         Err(Rejected::Invalid(why))
     }

@@ -118,7 +118,8 @@ pub struct PostgresShard {
 
 impl PostgresShard {
     pub(crate) fn audit_text(&self) -> String {
-        let (name, (host, port)) = (&self.name, &self.primary);
+        let name = &self.name;
+        let (host, port) = &self.primary;
         let not = if self.servers.is_synchronous {
             ""
         } else {
@@ -238,7 +239,8 @@ impl Shard {
         if primary.address() != (host, port) {
             self.term = self.term.wrapping_add(1);
         }
-        (primary.host, primary.port) = (host.to_string(), port);
+        primary.host = host.to_string();
+        primary.port = port;
     }
 }
 

@@ -290,7 +290,8 @@ impl State {
             Change::Fence(f) => self.fence(f)?,
             Change::FinishImport { job, table, next } => {
                 let name = table.name.clone();
-                let (job, effect) = (*job, Effect::PutTable(table.clone()));
+                let job = *job;
+                let effect = Effect::PutTable(table.clone());
                 self.change_catalog(&Command::FinishJob { job, effect }, (who, at_ms))?;
                 if let (Some(next), Some(imported)) = (next, self.catalog.tables.get(&name)) {
                     self.sequences.insert(imported.id.0, *next);
@@ -324,7 +325,8 @@ impl State {
             return Err(Rejected::Invalid(why));
         }
         let next = self.catalog.apply(command)?;
-        let (history, catalogs) = (&mut self.job_history, (&self.catalog, &next));
+        let history = &mut self.job_history;
+        let catalogs = (&self.catalog, &next);
         history.record_jobs(catalogs, command.finishes_job(), by);
         history.record_reshards(catalogs, &self.reshards, by);
         history.record_provisioning(catalogs, by);
@@ -341,8 +343,10 @@ impl State {
         }
         let empty = std::mem::replace(self, state.clone());
         if empty.last_incarnation > 0 {
-            (self.incarnations, self.requests) = (empty.incarnations, empty.requests);
-            (self.last_incarnation, self.last_number) = (empty.last_incarnation, empty.last_number);
+            self.incarnations = empty.incarnations;
+            self.requests = empty.requests;
+            self.last_incarnation = empty.last_incarnation;
+            self.last_number = empty.last_number;
         }
         Ok(())
     }

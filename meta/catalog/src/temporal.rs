@@ -74,7 +74,8 @@ impl DateTime {
     /// Returns the microseconds since 1970-01-01 00:00:00.
     pub fn epoch_micros(self) -> i64 {
         let (y, m, d) = self.date;
-        let (year, month) = (i64::from(y) - i64::from(m < 3), (i64::from(m) + 9) % 12);
+        let year = i64::from(y) - i64::from(m < 3);
+        let month = (i64::from(m) + 9) % 12;
         let day_of_year = (153 * month + 2) / 5 + i64::from(d) - 1;
         let days = year * 365 + year / 4 - year / 100 + year / 400 + day_of_year;
         (days - EPOCH_DAYS) * DAY_MICROS + self.micros as i64
@@ -83,11 +84,13 @@ impl DateTime {
     /// The inverse of [`Self::epoch_micros`]. Returns `None` outside the years 1000 to 9999.
     pub fn from_epoch_micros(micros: i64) -> Option<Self> {
         let days = micros.div_euclid(DAY_MICROS) + EPOCH_DAYS;
-        let (era, day) = (days.div_euclid(ERA_DAYS), days.rem_euclid(ERA_DAYS));
+        let era = days.div_euclid(ERA_DAYS);
+        let day = days.rem_euclid(ERA_DAYS);
         let year = (day - day / 1460 + day / 36_524 - day / (ERA_DAYS - 1)) / 365;
         let day = day - (365 * year + year / 4 - year / 100);
         let month = (5 * day + 2) / 153;
-        let (d, m) = (day - (153 * month + 2) / 5 + 1, (month + 2) % 12 + 1);
+        let d = day - (153 * month + 2) / 5 + 1;
+        let m = (month + 2) % 12 + 1;
         let y = u16::try_from(era * 400 + year + i64::from(m < 3)).ok()?;
         let midnight = Self::new((y, m as u8, d as u8), (0, 0, 0), 0)?;
         let micros = micros.rem_euclid(DAY_MICROS) as u64;
@@ -114,7 +117,9 @@ impl DateTime {
     /// Formats the date and time with `fsp` fractional digits, as the server does.
     pub fn text(self, fsp: u8) -> String {
         let s = self.micros / 1_000_000;
-        let (h, m, s) = (s / 3600, s / 60 % 60, s % 60);
+        let h = s / 3600;
+        let m = s / 60 % 60;
+        let s = s % 60;
         let mut out = format!("{} {h:02}:{m:02}:{s:02}", self.date_text());
         if fsp > 0 {
             let frac = format!("{:06}", self.micros % 1_000_000);

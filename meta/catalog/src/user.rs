@@ -194,7 +194,8 @@ impl Catalog {
         &'a self,
         roles: impl IntoIterator<Item = &'a String>,
     ) -> BTreeSet<&'a String> {
-        let (mut all, mut pending) = (BTreeSet::new(), Vec::from_iter(roles));
+        let mut all = BTreeSet::new();
+        let mut pending = Vec::from_iter(roles);
         while let Some(role) = pending.pop() {
             if all.insert(role) {
                 pending.extend(

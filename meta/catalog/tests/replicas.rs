@@ -147,8 +147,9 @@ fn a_retried_request_gets_its_cached_result_and_changes_nothing() {
 fn no_id_and_no_incarnation_is_assigned_twice() {
     for seed in SEEDS {
         let mut s = with_a_table();
-        let (mut ids, mut incarnations, mut seen) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut ids = BTreeSet::new();
+        let mut incarnations = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         for p in log(seed) {
             if !seen.insert(p.request.clone()) {
                 continue;
@@ -205,7 +206,8 @@ fn the_epoch_is_incremented_exactly_when_the_catalog_changes() {
 #[test]
 fn a_watcher_that_applies_the_accepted_changes_has_the_same_catalog() {
     for seed in SEEDS {
-        let (mut s, mut watcher) = (State::default(), Catalog::default());
+        let mut s = State::default();
+        let mut watcher = Catalog::default();
         for p in log(seed) {
             let before = s.catalog.epoch;
             s.apply(&p);

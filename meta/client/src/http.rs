@@ -231,7 +231,8 @@ impl Http {
         timeout: Duration,
     ) -> Result<(StatusCode, impl AsRef<[u8]> + use<>), HttpError> {
         let to_error = |e: reqwest::Error| {
-            let (at, why) = (at.to_string(), cause(&e));
+            let at = at.to_string();
+            let why = cause(&e);
             if e.is_connect() {
                 HttpError::NotSent { at, why }
             } else {

@@ -31,7 +31,8 @@ impl<F: Fn(&Catalog) -> bool> Precondition<F> {
         who: &str,
         command: Command,
     ) -> Result<Arc<Catalog>, MetaError> {
-        let (mut epoch, until) = (self.epoch, Instant::now() + self.timeout);
+        let mut epoch = self.epoch;
+        let until = Instant::now() + self.timeout;
         let mut updates = meta.watch();
         loop {
             let done = meta.propose_as(who, command.clone(), Some(epoch)).await;

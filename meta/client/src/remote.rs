@@ -125,7 +125,8 @@ impl RemoteMeta {
             config,
         }));
         remote.first_catalog().await?;
-        let (watcher, holder) = (remote.clone(), remote.clone());
+        let watcher = remote.clone();
+        let holder = remote.clone();
         supervisor::spawn("catalog_watch", move || watcher.clone().watch_catalog());
         supervisor::spawn("lease_renewal", move || holder.clone().renew_lease_loop());
         Ok(remote)
@@ -182,7 +183,8 @@ impl RemoteMeta {
         let Ok(state) = self.state().await else {
             return Ok(());
         };
-        let (service, own) = (state.catalog.epoch, known.epoch);
+        let service = state.catalog.epoch;
+        let own = known.epoch;
         if service >= own {
             return Ok(());
         }
@@ -331,7 +333,8 @@ impl RemoteMeta {
         epoch: Option<u64>,
     ) -> Result<ChangeResult, MetaError> {
         let p = proposal(who, change, epoch)?;
-        let (http, p) = (&self.0.http, &p);
+        let http = &self.0.http;
+        let p = &p;
         let post = |at: String| async move { http.submit(&at, p, false, ATTEMPT_TIMEOUT).await };
         accepted(self.call(CALL_TIMEOUT, post).await?)
     }
@@ -406,7 +409,9 @@ impl RemoteMeta {
                 epoch: self.0.reached.load(Ordering::Acquire),
                 format: LATEST_FORMAT,
             };
-            let (sent, http, r) = (Instant::now(), &self.0.http, &r);
+            let sent = Instant::now();
+            let http = &self.0.http;
+            let r = &r;
             let post =
                 |at: String| async move { http.post(&at, "/v1/renew", r, RENEW_TIMEOUT).await };
             match self.call(RENEW_TIMEOUT, post).await {
@@ -448,7 +453,8 @@ impl RemoteMeta {
         let known = self.0.heartbeats.lock();
         let mut known = known.unwrap_or_else(PoisonError::into_inner);
         if let Some(generation) = generation {
-            (known.confirmed, known.failed_at) = (Some((sent, generation)), None);
+            known.confirmed = Some((sent, generation));
+            known.failed_at = None;
         } else if sent.elapsed() < RENEW_SUSPENDED || known.failed_at.is_some() {
             known.failed_at = Some(Instant::now());
         }
@@ -577,7 +583,8 @@ impl MetaService for RemoteMeta {
     fn change_members(&self, change: MemberChange) -> BoxFuture<Result<ClusterView, MetaError>> {
         self.spawn_request(move |r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move {
-                let (http, c) = (&r.0.http, &change);
+                let http = &r.0.http;
+                let c = &change;
                 let post = |at: String| async move {
                     http.post(&at, "/v1/members", c, MEMBERSHIP_TIMEOUT).await
                 };

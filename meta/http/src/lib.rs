@@ -140,7 +140,8 @@ impl Accepted {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (routes, peer) = (TowerToHyperService::new(self.routes.clone()), self.peer);
+        let routes = TowerToHyperService::new(self.routes.clone());
+        let peer = self.peer;
         let client = self.client.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(ConnectInfo(peer));

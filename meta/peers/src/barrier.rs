@@ -161,7 +161,8 @@ impl Barrier {
         let mut pause = false;
         let mut waiting = false;
         if let Some(why) = replies.stale {
-            (waiting, pause) = (true, true);
+            waiting = true;
+            pause = true;
             if self.has_timed_out(0, now) {
                 failed = Some(BarrierError::NoProxyList(why));
             }
@@ -200,12 +201,14 @@ impl Barrier {
         now: Instant,
         pause: &mut bool,
     ) -> Option<BarrierError> {
-        let (incarnation, proxy) = (reply.proxy.incarnation, reply.proxy.name);
+        let incarnation = reply.proxy.incarnation;
+        let proxy = reply.proxy.name;
         match reply.result {
             Ok(lag) => {
                 if let Some(w) = lag.workers.first() {
                     *pause = true;
-                    let (worker, epoch) = (w.worker, w.epoch);
+                    let worker = w.worker;
+                    let epoch = w.epoch;
                     return Some(BarrierError::LaggingWorker {
                         proxy,
                         worker,

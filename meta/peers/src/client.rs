@@ -84,7 +84,8 @@ impl Outgoing {
                     limit: long.limit,
                 });
             }
-            let (at, why) = (call.port.address.clone(), error.to_string());
+            let at = call.port.address.clone();
+            let why = error.to_string();
             PeerError::Lost { at, why }
         })?;
         self.release(call.to, conn);

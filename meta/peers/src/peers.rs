@@ -165,7 +165,8 @@ impl Peers {
         let mut listener = self.0.listener.lock();
         let listener = listener.as_mut().ok().and_then(|l| l.take());
         if let Some(listener) = listener {
-            let (inner, listener) = (self.0.clone(), Arc::new(listener));
+            let inner = self.0.clone();
+            let listener = Arc::new(listener);
             let _runtime = self.0.runtime.enter();
             supervisor::spawn("peer_listener", move || {
                 server::serve(inner.clone(), listener.clone())
@@ -211,7 +212,8 @@ impl Peers {
             let stale = None;
             return PeerReplies { per_proxy, stale };
         }
-        let (inner, others) = (self.0.clone(), others.to_vec());
+        let inner = self.0.clone();
+        let others = others.to_vec();
         let replies = self.on_runtime(async move { inner.call_with(&others, &rpc).await });
         replies.await.unwrap_or_else(|| self.shutting_down())
     }
@@ -306,7 +308,8 @@ impl Inner {
         let others = proxies.iter().filter(|p| !is_own(p)).cloned();
         let mut calls = JoinSet::new();
         for (index, proxy) in std::iter::once(own.clone()).chain(others).enumerate() {
-            let (inner, rpc) = (self.clone(), rpc.clone());
+            let inner = self.clone();
+            let rpc = rpc.clone();
             calls.spawn(async move { (index, inner.call_one(proxy, rpc).await) });
         }
         let mut per_proxy: Vec<(usize, PeerOutcome<A::Reply>)> = Vec::new();

@@ -232,11 +232,10 @@ mod tests {
 
     /// A fake service whose n-th response lists incarnation n, after a short delay.
     fn service() -> Service {
-        let (asked, down) = (
-            Arc::new(AtomicU64::new(0)),
-            Arc::new(AtomicBool::new(false)),
-        );
-        let (count, is_down) = (asked.clone(), down.clone());
+        let asked = Arc::new(AtomicU64::new(0));
+        let down = Arc::new(AtomicBool::new(false));
+        let count = asked.clone();
+        let is_down = down.clone();
         let listing: ProxyListFn = Arc::new(move || {
             let n = count.fetch_add(1, Ordering::SeqCst) + 1;
             let is_down = is_down.load(Ordering::SeqCst);

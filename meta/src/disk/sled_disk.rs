@@ -23,10 +23,8 @@ impl SledDisk {
             .flush_every_ms(None)
             .open()
             .map_err(error)?;
-        let (log, blobs) = (
-            db.open_tree("log").map_err(error)?,
-            db.open_tree("blobs").map_err(error)?,
-        );
+        let log = db.open_tree("log").map_err(error)?;
+        let blobs = db.open_tree("blobs").map_err(error)?;
         let disk = Self {
             path: path.to_path_buf(),
             db,

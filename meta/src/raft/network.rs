@@ -49,7 +49,8 @@ impl Transport for Http {
         body: Vec<u8>,
         time: Duration,
     ) -> BoxFuture<Result<Vec<u8>, HttpError>> {
-        let (http, to) = (self.clone(), to.to_string());
+        let http = self.clone();
+        let to = to.to_string();
         Box::pin(async move {
             // Raft drops this future after one heartbeat interval. If that closed the connection, no message
             // would ever arrive where a TLS handshake takes longer. Raft tolerates late messages.

@@ -56,7 +56,8 @@ impl Cluster {
         let first = c.node(0).clone();
         first.bootstrap(&c.addresses[0]).await.unwrap();
         for n in 1..nodes {
-            let (id, address) = (n as u64 + 1, c.addresses[n].clone());
+            let id = n as u64 + 1;
+            let address = c.addresses[n].clone();
             first
                 .change_members(MemberChange::Add { id, address })
                 .await
@@ -161,7 +162,8 @@ async fn a_change_is_retried_after_conflicts_while_its_precondition_holds() {
         let done = precondition.propose(c.node(0), "dba", command).await;
         done.map(|catalog| catalog.shards.len())
     };
-    let (expected, now) = (1, 2);
+    let expected = 1;
+    let now = 2;
     let refused = Rejected::Epoch { expected, now };
     assert_eq!(with_less_than(2).await, Err(refused.into()));
     assert_eq!(with_less_than(3).await, Ok(3));
@@ -315,7 +317,8 @@ async fn members_join_by_snapshot_and_leave_without_blocking_changes() {
     c.data_dirs.push(TempDir::new("node"));
     c.running.push(None);
     c.run(1, listener).await;
-    let (id, address) = (2, c.addresses[1].clone());
+    let id = 2;
+    let address = c.addresses[1].clone();
     let view = c
         .node(0)
         .change_members(MemberChange::Add { id, address })

@@ -57,7 +57,8 @@ fn restore(dir: &Path, format: u32, snapshot: Option<&Value>) {
             .unwrap();
     };
     let log = log_entries();
-    let (first, last_id) = (&log[0], &log[log.len() - 1]["log_id"]);
+    let first = &log[0];
+    let last_id = &log[log.len() - 1]["log_id"];
     put(
         "vote",
         &json!({"leader_id": last_id["leader_id"], "committed": true}),
@@ -154,8 +155,10 @@ fn routing(c: &Catalog) -> String {
             Placement::Sharded(s) => s.shards().to_vec(),
         };
         let shards: Vec<_> = shards.iter().map(|s| c.shard_name(*s)).collect();
-        let (shards, columns) = (shards.join(","), t.definition.visible_names().join(","));
-        let (id, kind) = (t.id.0, t.placement.kind());
+        let shards = shards.join(",");
+        let columns = t.definition.visible_names().join(",");
+        let id = t.id.0;
+        let kind = t.placement.kind();
         write!(
             out,
             "table {} id {id} {kind} on {shards} columns {columns}",
@@ -168,7 +171,9 @@ fn routing(c: &Catalog) -> String {
         out.push('\n');
         let Some(s) = t.sharding() else { continue };
         let names: Vec<_> = s.key.iter().map(|k| k.name.as_str()).collect();
-        let (group, names, parts) = (s.group.id.0, names.join(","), s.group.partitions().len());
+        let group = s.group.id.0;
+        let names = names.join(",");
+        let parts = s.group.partitions().len();
         writeln!(out, "  group {group} key {names} partitions {parts}").unwrap();
         for sample in SAMPLES {
             let Some(key) = key(sample, t) else { continue };
@@ -185,7 +190,9 @@ fn check(state: &State) {
     assert_eq!(routing(c), text("routing.txt"));
     let shard = |s: &catalog::Shard| {
         let p = s.primary();
-        let (id, name, disabled) = (s.id.0, &s.name, s.disabled);
+        let id = s.id.0;
+        let name = &s.name;
+        let disabled = s.disabled;
         format!("{id} {name} {} {}:{} {disabled}", p.id.0, p.host, p.port)
     };
     let shards: Vec<_> = c.shards.values().map(shard).collect();
@@ -303,10 +310,8 @@ async fn log_snapshot_and_cache_match_the_fixture() {
     assert_eq!(load_state(Some(&pinned)).await, state);
 
     let data_dir = TempDir::new("format-cache");
-    let (file, json) = (
-        data_dir.0.join("catalog.cache"),
-        pinned["catalog"].to_string(),
-    );
+    let file = data_dir.0.join("catalog.cache");
+    let json = pinned["catalog"].to_string();
     let crc = crc32fast::hash(json.as_bytes()).to_le_bytes();
     std::fs::write(
         &file,

@@ -76,7 +76,8 @@ fn obstacles(page: &mut String, title: &str, intro: &str, list: &[ObstacleEntry]
     let _ = write!(page, "\n## {title}\n\n{intro}\n\n");
     page.push_str("| Phrase | Explanation |\n|---|---|\n");
     for ObstacleEntry { text, explanation } in list {
-        let (text, why) = (without_formats(text), explanation.trim());
+        let text = without_formats(text);
+        let why = explanation.trim();
         let _ = writeln!(page, "| {text} | {why} |");
     }
 }
@@ -158,7 +159,10 @@ fn without_formats(text: &str) -> String {
     for c in text.chars() {
         match c {
             '{' => in_braces = true,
-            '}' => (in_braces, in_format) = (false, false),
+            '}' => {
+                in_braces = false;
+                in_format = false;
+            }
             ':' if in_braces => in_format = true,
             _ => {}
         }

@@ -135,7 +135,8 @@ impl std::error::Error for ClientError {}
 impl ClientError {
     /// Error 1146: the table is not in the catalog.
     pub fn no_such_table(database: &str, table: &str) -> Self {
-        let (database, table) = (database.to_string(), table.to_string());
+        let database = database.to_string();
+        let table = table.to_string();
         NameError::NoSuchTable { database, table }.into()
     }
 

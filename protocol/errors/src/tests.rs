@@ -80,7 +80,8 @@ fn every_error_renders_with_its_fields() {
 
 #[test]
 fn messages_are_unique_and_well_formed() {
-    let (mut names, mut texts) = (BTreeSet::new(), BTreeSet::new());
+    let mut names = BTreeSet::new();
+    let mut texts = BTreeSet::new();
     for entry in docs::entries() {
         assert!(names.insert(entry.name), "duplicate name {}", entry.name);
         let text = entry.text;

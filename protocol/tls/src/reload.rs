@@ -143,7 +143,8 @@ mod tests {
     fn renewal_takes_effect_once_both_files_are_written() {
         let dir = std::env::temp_dir().join(format!("shardwright-tls-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
-        let (cert, key) = (dir.join("cert.pem"), dir.join("key.pem"));
+        let cert = dir.join("cert.pem");
+        let key = dir.join("key.pem");
         let [first, second] = [pair(), pair()];
         std::fs::write(&cert, &first[0]).unwrap();
         std::fs::write(&key, &first[1]).unwrap();

@@ -275,12 +275,14 @@ fn statement(mut r: Reader<'_>, extra_header: usize) -> Result<EventContent<'_>,
 /// Formats the XID as in `XA COMMIT`: `X'6162',X'',1`.
 fn xid(mut r: Reader<'_>) -> Result<Vec<u8>, Malformed> {
     let format = r.u32("format id")?;
-    let (gtrid, bqual) = (r.u32("gtrid length")?, r.u32("bqual length")?);
+    let gtrid = r.u32("gtrid length")?;
+    let bqual = r.u32("bqual length")?;
     let mut hex = |len: u32| -> Result<String, Malformed> {
         let bytes = r.bytes(len as usize, "xid")?;
         Ok(bytes.iter().map(|b| format!("{b:02x}")).collect())
     };
-    let (gtrid, bqual) = (hex(gtrid)?, hex(bqual)?);
+    let gtrid = hex(gtrid)?;
+    let bqual = hex(bqual)?;
     Ok(format!("X'{gtrid}',X'{bqual}',{format}").into_bytes())
 }
 

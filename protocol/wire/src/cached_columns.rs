@@ -57,7 +57,8 @@ enum Definitions {
 impl ColumnsFilter {
     /// Declares that the next response contains no result set.
     pub fn expect_no_results(&mut self) {
-        (self.framer, self.sent) = (None, None);
+        self.framer = None;
+        self.sent = None;
         self.pending = Vec::new();
     }
 
@@ -130,7 +131,8 @@ fn columns(
     let Some(count) = payloads(bytes).next() else {
         return Ok(0);
     };
-    let (mut taken, mut follow) = (HEADER_LEN + count.len(), true);
+    let mut taken = HEADER_LEN + count.len();
+    let mut follow = true;
     if let Some(sent) = sent {
         let following = &bytes[taken..];
         match definitions(following, Reader::new(count).lenenc("column count")?) {
@@ -149,7 +151,8 @@ fn columns(
             }
         }
     }
-    let (at, mut seq) = (out.len(), 0);
+    let at = out.len();
+    let mut seq = 0;
     put_packet_with(out, &mut seq, |b| {
         b.extend_from_slice(count);
         b.push(u8::from(follow));
@@ -166,7 +169,8 @@ fn columns(
 }
 
 fn definitions(bytes: &[u8], count: u64) -> Definitions {
-    let (mut each, mut len) = (payloads(bytes), 0);
+    let mut each = payloads(bytes);
+    let mut len = 0;
     for _ in 0..count {
         match each.next() {
             Some([0xff, ..]) => return Definitions::Uncacheable,

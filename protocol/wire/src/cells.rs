@@ -77,7 +77,8 @@ impl RowShape<'_> {
 
     /// Appends a row made of `cells`, one per column, in the form that [`Self::cell`] returns.
     pub fn put_row<'r>(&self, cells: impl Iterator<Item = Option<&'r [u8]>>, out: &mut Vec<u8>) {
-        let (bitmap, is_binary) = (out.len() + 1, self.format == RowFormat::Binary);
+        let bitmap = out.len() + 1;
+        let is_binary = self.format == RowFormat::Binary;
         if is_binary {
             out.resize(bitmap + bitmap_bytes(self.columns.len()), 0);
         }
@@ -187,7 +188,8 @@ mod tests {
         let caps = crate::caps::CLIENT_DEPRECATE_EOF;
         set.encode(&mut bytes, &mut 1, caps, 0, format);
         let mut reader = crate::rows::RowReader::new(true, 1 << 20);
-        let (mut at, mut out) = (0, Vec::new());
+        let mut at = 0;
+        let mut out = Vec::new();
         loop {
             let (item, taken) = reader.step(&bytes[at..]).unwrap();
             if let crate::rows::RowEvent::Row(crate::rows::RowBytes::At(r)) = item {

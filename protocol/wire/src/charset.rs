@@ -32,7 +32,8 @@ pub fn collation(number: u16) -> Option<Collation> {
     COLLATIONS.lines().find_map(|line| {
         let mut words = line.split(' ');
         let found = words.next()?.parse() == Ok(number);
-        let (name, charset) = (words.next()?, words.next()?);
+        let name = words.next()?;
+        let charset = words.next()?;
         found.then_some(Collation {
             name,
             charset,

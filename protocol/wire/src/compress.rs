@@ -119,7 +119,9 @@ mod tests {
             vec![7; 100_000],
             (0..=255).cycle().take(300).collect(),
         ] {
-            let (mut framed, mut seq, mut back) = (Vec::new(), 0, Vec::new());
+            let mut framed = Vec::new();
+            let mut seq = 0;
+            let mut back = Vec::new();
             put_frames(&mut framed, &mut seq, &plain);
             assert_eq!(plain_len(&framed), Some(plain.len()));
             assert_eq!(plain_len(&framed[..framed.len() - 1]), None);
@@ -131,7 +133,8 @@ mod tests {
 
     #[test]
     fn wrong_uncompressed_length_is_an_error() {
-        let (mut framed, mut seq) = (Vec::new(), 0);
+        let mut framed = Vec::new();
+        let mut seq = 0;
         put_frames(&mut framed, &mut seq, &[7; 1000]);
         framed[4] = 5;
         framed[5] = 0;

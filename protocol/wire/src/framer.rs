@@ -360,7 +360,8 @@ impl Framer {
             }
             Control::Ok | Control::RowsEnd => {
                 let ok = OkPacket::decode(payload, true)?;
-                (self.warnings, self.status) = (ok.warnings, ok.status);
+                self.warnings = ok.warnings;
+                self.status = ok.status;
                 self.state = self.after(ok.status);
             }
         }

@@ -162,7 +162,9 @@ fn check(head: Header, seq: u8, total: usize, max: usize) -> Result<(), PacketEr
 }
 
 fn join(buf: &[u8], first: u8, max: usize) -> Result<NextPayload, PacketError> {
-    let (mut at, mut seq, mut total) = (0, first, 0);
+    let mut at = 0;
+    let mut seq = first;
+    let mut total = 0;
     loop {
         let Some(head) = Header::parse(&buf[at..]) else {
             return Ok(NextPayload::Need(at + HEADER_LEN));
@@ -216,7 +218,8 @@ mod tests {
             2 * MAX_PAYLOAD,
         ] {
             let payload: Vec<u8> = (0..len).map(|i| i as u8).collect();
-            let (mut out, mut seq) = (Vec::new(), 0);
+            let mut out = Vec::new();
+            let mut seq = 0;
             put_packet(&mut out, &mut seq, &payload);
             match next_payload(&out, 0, usize::MAX).unwrap() {
                 NextPayload::Whole {
@@ -246,7 +249,8 @@ mod tests {
 
     #[test]
     fn wrong_sequence_numbers_and_sizes_are_refused() {
-        let (mut out, mut seq) = (Vec::new(), 3);
+        let mut out = Vec::new();
+        let mut seq = 3;
         put_packet(&mut out, &mut seq, b"abc");
         assert!(matches!(
             next_payload(&out, 0, 100),
@@ -264,7 +268,10 @@ mod tests {
     #[test]
     fn parts_are_one_payload() {
         for last in [vec![], vec![1; 9], vec![7; MAX_PAYLOAD]] {
-            let (mut parts, mut whole, mut a, mut b) = (Vec::new(), Vec::new(), 0, 0);
+            let mut parts = Vec::new();
+            let mut whole = Vec::new();
+            let mut a = 0;
+            let mut b = 0;
             put_packet_parts(&mut parts, &mut a, &[b"x"], &[b"yz", &last]);
             put_packet(&mut whole, &mut b, &[b"xyz", &last[..]].concat());
             assert!(parts == whole && a == b);
@@ -273,7 +280,8 @@ mod tests {
 
     #[test]
     fn put_packet_with_writes_the_length() {
-        let (mut out, mut seq) = (Vec::new(), 1);
+        let mut out = Vec::new();
+        let mut seq = 1;
         put_packet_with(&mut out, &mut seq, |b| b.extend_from_slice(b"xy"));
         assert_eq!(out, [2, 0, 0, 1, b'x', b'y']);
         assert_eq!(seq, 2);

@@ -23,7 +23,8 @@ pub enum StateEntry<'a> {
 
 /// Decodes all entries of an OK packet's session state.
 pub fn entries(raw: &[u8]) -> Result<Vec<StateEntry<'_>>, Malformed> {
-    let (mut out, mut r) = (Vec::new(), Reader::new(raw));
+    let mut out = Vec::new();
+    let mut r = Reader::new(raw);
     while !r.is_empty() {
         let kind = r.u8("session state entry type")?;
         let mut data = Reader::new(r.lenenc_bytes("session state entry")?);

@@ -89,7 +89,8 @@ fn int(unsigned: bool, s: i64, u: u64) -> ParamValue<'static> {
 fn date_time(r: &mut Reader<'_>, kind: u8) -> Result<ParamValue<'static>, Malformed> {
     let n = r.u8("date length")?;
     let mut d = Reader::new(r.bytes(n.into(), "date")?);
-    let (mut parts, mut micros) = ((0, 0, 0, 0, 0, 0), 0);
+    let mut parts = (0, 0, 0, 0, 0, 0);
+    let mut micros = 0;
     if n >= 4 {
         (parts.0, parts.1, parts.2) = (d.u16("year")?, d.u8("month")?, d.u8("day")?);
     }
@@ -104,7 +105,8 @@ fn date_time(r: &mut Reader<'_>, kind: u8) -> Result<ParamValue<'static>, Malfor
     }
     // Servers ignore a time that is sent with a DATE.
     if kind == t::DATE {
-        (parts, micros) = ((parts.0, parts.1, parts.2, 0, 0, 0), 0);
+        parts = (parts.0, parts.1, parts.2, 0, 0, 0);
+        micros = 0;
     }
     Ok(ParamValue::DateTime {
         parts,

@@ -50,7 +50,8 @@ pub(crate) fn filtered_tables(
     catalog: &Catalog,
     flavor: Flavor,
 ) -> Vec<FilteredTable> {
-    let (text, mode) = (text.as_bytes(), LexMode::default());
+    let text = text.as_bytes();
+    let mode = LexMode::default();
     let lexed = Lexed::new(text, mode, flavor).ok();
     let parsed = lexed.and_then(|lexed| sql::parse::parse(text, &lexed.tokens, mode).ok());
     let mut found = Collector {
@@ -121,10 +122,8 @@ impl Visitor for Collector<'_> {
                 .iter()
                 .rev()
                 .filter_map(|part| Some(&*part.as_ident()?.value));
-            let (name, database) = (
-                parts.next().unwrap_or_default(),
-                parts.next().unwrap_or(self.database),
-            );
+            let name = parts.next().unwrap_or_default();
+            let database = parts.next().unwrap_or(self.database);
             if let Some(table) = self
                 .catalog
                 .table(&stored(database), &stored(name))

@@ -49,7 +49,8 @@ pub async fn describe_threads(
     threads: Vec<ThreadAddress>,
 ) -> BTreeMap<ThreadAddress, LockClient> {
     let request = ThreadClientsRequest { threads };
-    let (known, me) = (peers.cached_proxies(), peers.me().registered().incarnation);
+    let known = peers.cached_proxies();
+    let me = peers.me().registered().incarnation;
     // One call per proxy, so that a silent one does not hide the replies of the others.
     let others = known.iter().filter(|proxy| proxy.incarnation != me);
     let targets = others.map(std::slice::from_ref).chain([&[][..]]);
@@ -137,7 +138,8 @@ impl ServerLocks {
         let waits = waits
             .into_iter()
             .map(|w| (w.thread_id, (ROW_LOCK.to_string(), w)));
-        let (mut waits, mut clients) = (BTreeMap::from_iter(waits), BTreeMap::new());
+        let mut waits = BTreeMap::from_iter(waits);
+        let mut clients = BTreeMap::new();
         for thread in threads {
             if let Some(lock) = table_lock(thread) {
                 waits.entry(thread.id).or_default().0 = lock.to_string();

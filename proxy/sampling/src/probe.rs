@@ -95,7 +95,8 @@ fn scan_in(plan: &[NamedRow], table: &FilteredTable) -> Option<Scan> {
     let at = plan
         .iter()
         .position(|row| text(row, "table").is_name(&table.alias))?;
-    let (row, explained) = (&plan[at], explain_row(&plan[at]));
+    let row = &plan[at];
+    let explained = explain_row(&plan[at]);
     let is_inner = at > 0;
     let is_sorting = explained.extra.contains("filesort");
     // `r_filtered` omits the rows that a join or a sort discards.
@@ -177,7 +178,8 @@ impl Prober {
                 .map(|thread| self.state_of(thread, began, catalog)),
         )
         .await;
-        let (mut running, mut is_complete) = (None, true);
+        let mut running = None;
+        let mut is_complete = true;
         for (thread, state) in threads.iter().zip(states) {
             match state {
                 ThreadState::Idle => {}
@@ -221,11 +223,13 @@ impl Prober {
         own: &Login,
         thread: u64,
     ) -> Option<Result<(Vec<ThreadActivity>, bool), ShardError>> {
-        let (address, stalled) = (own.address(), self.stalled.clone());
+        let address = own.address();
+        let stalled = self.stalled.clone();
         if stalled.borrow().contains(&address) {
             return None;
         }
-        let (connections, own) = (self.connections.clone(), own.clone());
+        let connections = self.connections.clone();
+        let own = own.clone();
         let mut request = Box::pin(async move {
             let list = async |conn: &mut ServerConn| {
                 let threads = conn.activity(&[thread]).await?;
@@ -263,7 +267,8 @@ impl Prober {
         began: Instant,
         catalog: &Catalog,
     ) -> ThreadState {
-        let (own, id) = (thread.login.with_account(AccountId::OWN), thread.id.into());
+        let own = thread.login.with_account(AccountId::OWN);
+        let id = thread.id.into();
         let (threads, has_row_waits) = match self.list(&own, id).await {
             Some(Ok(listed)) => listed,
             Some(Err(_)) => return ThreadState::Unknown,
@@ -297,7 +302,8 @@ impl Prober {
 
     /// Returns a server's lock waits from after `began`; `None` if it may not be asked again yet.
     async fn locks(&self, own: &Login, began: Instant) -> Option<Rc<ServerLocks>> {
-        let (address, now) = (own.address(), Instant::now());
+        let address = own.address();
+        let now = Instant::now();
         let interval = LOCK_READ_INTERVAL * self.peers.cached_proxies().len().max(1) as u32;
         {
             let mut reads = self.lock_reads.borrow_mut();
@@ -325,7 +331,8 @@ impl Prober {
         tables: &[FilteredTable],
         execution: &mut ObservedExecution,
     ) -> Result<(), ShardError> {
-        let (login, connections) = (&thread.login, &self.connections);
+        let login = &thread.login;
+        let connections = &self.connections;
         let plan = connections
             .with(login, async |conn| conn.explain_thread(thread.id).await)
             .await?;

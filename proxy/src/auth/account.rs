@@ -20,10 +20,8 @@ impl ClientState {
         if self.account_epoch == Some(catalog.epoch) {
             return;
         }
-        let (directory, grants) = (
-            &worker.shared.directory,
-            self.privileges(&catalog).unwrap_or_default(),
-        );
+        let directory = &worker.shared.directory;
+        let grants = self.privileges(&catalog).unwrap_or_default();
         let accounts = &directory.accounts;
         let account = accounts.account_of(&grants);
         if self.class.account != account {

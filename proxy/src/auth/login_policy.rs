@@ -44,7 +44,8 @@ pub(super) async fn check_lockout(
             tracing::warn!(user = user.key, %error, "cannot block the account at the other proxies");
         }
     }
-    let (account, attempts) = (user.account().to_string(), user.policy.failed_logins_max);
+    let account = user.account().to_string();
+    let attempts = user.policy.failed_logins_max;
     Err(LoginError::AccountBlocked { account, attempts })
 }
 
@@ -55,7 +56,8 @@ pub(super) fn check(
     capabilities: u64,
     over_tls: bool,
 ) -> Result<(), LoginError> {
-    let (policy, mariadb) = (&user.policy, shared.flavor().mariadb);
+    let policy = &user.policy;
+    let mariadb = shared.flavor().mariadb;
     let account = || user.account().to_string();
     // MariaDB lets any client in to change an expired password.
     let may_change_password = mariadb || capabilities & CLIENT_CAN_HANDLE_EXPIRED_PASSWORDS != 0;

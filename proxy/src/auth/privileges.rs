@@ -86,10 +86,8 @@ impl ClientState {
     /// Returns whose sessions and statements the user may view, on any proxy. PROCESS, or SELECT on the
     /// virtual database, extends this to all users.
     pub(crate) fn view_scope(&self, catalog: &Catalog) -> Result<SessionScope, ExecError> {
-        let (grants, database) = (
-            self.privileges(catalog)?,
-            GrantLevel::Database(VIRTUAL_DATABASE.into()),
-        );
+        let grants = self.privileges(catalog)?;
+        let database = GrantLevel::Database(VIRTUAL_DATABASE.into());
         Ok(self.scope(
             grants.global().has(Privilege::Process) || grants.at(&database).has(Privilege::Select),
         ))
@@ -135,6 +133,7 @@ pub(crate) fn may_use(catalog: &Catalog, grants: &Grants, database: &str) -> boo
 
 /// Builds the error for a database in which the user has no privilege.
 pub(crate) fn database_access_denied(user: &LoginUser, database: &str) -> ClientError {
-    let (account, database) = (user.account().to_string(), database.to_string());
+    let account = user.account().to_string();
+    let database = database.to_string();
     PrivilegeError::DatabaseAccessDenied { account, database }.into()
 }

@@ -78,7 +78,8 @@ impl Sequences {
 
     /// Excludes ids on the proxies that respond.
     async fn announce(&self, table: TableId, ids: Range<u64>) {
-        let (end, ids) = (ids.end, vec![ids]);
+        let end = ids.end;
+        let ids = vec![ids];
         let call = ExcludeIds { table, ids };
         self.exclude(&call, None);
         let proxies = self.with(table, |s| s.leased().proxies.clone());
@@ -143,7 +144,9 @@ impl Sequences {
         let leased = self.with(call.table, |s| s.leased().clone());
         let mut leased = leased.unwrap_or_default();
         let mut is_stale = leased.next < end;
-        let (mut confirmed, mut poll, mut fence_poll) = (BTreeSet::new(), POLL_MIN, Duration::ZERO);
+        let mut confirmed = BTreeSet::new();
+        let mut poll = POLL_MIN;
+        let mut fence_poll = Duration::ZERO;
         loop {
             if is_stale {
                 leased = self.refresh(call.table, end).await?;

@@ -337,7 +337,8 @@ impl Sequence {
 
     /// Returns the result of a request, or `None` if it must wait.
     fn serve(&mut self, queued: &Queued, cx: &Surroundings<'_>) -> Option<IdResult> {
-        let (request, now) = (queued.request, cx.now);
+        let request = queued.request;
+        let now = cx.now;
         if self.refuses(request) {
             self.own.must_claim |= self.spec.ordered;
             return Some(Err(IdRefusal::NotHolder));
@@ -400,7 +401,8 @@ impl Sequence {
 
     /// Takes unique ids without regard to their order.
     fn fall_back(&mut self, request: IdRequest, now: Instant) -> Option<Range<u64>> {
-        let (own, at_least) = (&mut self.own, request.at_least);
+        let own = &mut self.own;
+        let at_least = request.at_least;
         let ids = match request.count {
             0 => (at_least <= own.leased.next).then_some(at_least..at_least)?,
             count => own.block.take(count).or_else(|| own.reserve.take(count))?,

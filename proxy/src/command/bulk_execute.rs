@@ -152,7 +152,8 @@ async fn execute_rows(
     types: &[u8],
     rows: &[u8],
 ) -> Result<BulkTotals, ExecError> {
-    let (mut sum, mut rows) = (BulkTotals::default(), Reader::new(rows));
+    let mut sum = BulkTotals::default();
+    let mut rows = Reader::new(rows);
     loop {
         let row = next_row(&mut rows, types).map_err(|e| match e {
             BulkError::Indicator => PrepareError::CrossShardBulk.into(),
@@ -200,7 +201,9 @@ impl BulkTotals {
 
 fn respond(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
     let info = if matches!(plan.statement, Statement::Insert(_)) && sum.rows > 1 {
-        let (rows, duplicates, warnings) = (sum.rows, sum.duplicates, sum.warnings);
+        let rows = sum.rows;
+        let duplicates = sum.duplicates;
+        let warnings = sum.warnings;
         format!("Records: {rows}  Duplicates: {duplicates}  Warnings: {warnings}").into_bytes()
     } else {
         sum.info

@@ -24,7 +24,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let response = change_user::decode(body, s.io.capabilities);
     let response = response.map_err(|_| malformed())?;
     s.branches.rollback_all().await;
-    let (shared, info) = (s.worker.shared.clone(), s.client.info.clone());
+    let shared = s.worker.shared.clone();
+    let info = s.client.info.clone();
     let limit = s.io.read_timeout;
     // The client may stop responding.
     let login = tokio::time::timeout(limit, log_in(&mut s.io, &shared, &info, &response));

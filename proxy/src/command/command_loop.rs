@@ -70,12 +70,15 @@ impl Session {
             self.slot = Rc::default();
         }
         let max = self.worker.shared.config.max_allowed_packet_bytes;
-        let (io, info, branches) = (&mut self.io, &self.client.info, &mut self.branches);
+        let io = &mut self.io;
+        let info = &self.client.info;
+        let branches = &mut self.branches;
         let registry = &self.worker.shared.registry;
         let mut checks = branches.idle_checks();
         let own_limit = self.client.settings.wait_timeout;
         info.set_idle_limit(own_limit);
-        let (mut linger, mut is_closing) = (Linger::default(), false);
+        let mut linger = Linger::default();
+        let mut is_closing = false;
         // The worker's housekeeping finds idle sessions, so no timer is needed here.
         let first = poll_fn(|cx| {
             if let Some(checks) = &mut checks {

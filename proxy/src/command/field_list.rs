@@ -12,7 +12,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let table = wire::command::field_list::table(body).map_err(|_| malformed())?;
     let pattern = body.get(table.len() + 1..).unwrap_or_default();
     router::parse::limits::check_pattern(pattern).map_err(ClientError::from)?;
-    let (table, catalog) = (String::from_utf8_lossy(table), s.worker.catalog());
+    let table = String::from_utf8_lossy(table);
+    let catalog = s.worker.catalog();
     let table = sql::name_case::stored_name(&table, catalog.lower_case_names);
     let Some(db) = s.client.database.name().map(str::to_string) else {
         return Err(router::Refusal::no_database().into());

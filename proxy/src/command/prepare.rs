@@ -28,7 +28,9 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
     if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {
         let replanned =
             exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, text, &lexed).await?;
-        (catalog, plan, lexed) = (replanned.catalog, replanned.plan, replanned.lexed);
+        catalog = replanned.catalog;
+        plan = replanned.plan;
+        lexed = replanned.lexed;
     }
     let run = Run::new(text, &lexed, &plan, &catalog);
     if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {

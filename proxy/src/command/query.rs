@@ -45,9 +45,11 @@ async fn run_multi_statement(
         return s.end_statement(Err(Refusal::syntax(why).into())).await;
     }
     let mut left = VecDeque::from(ranges);
-    let (mut mode, mut next) = (s.client.settings.mode, Next::Statement);
+    let mut mode = s.client.settings.mode;
+    let mut next = Next::Statement;
     while let (Next::Statement, Some(range)) = (next, left.pop_front()) {
-        let (part, end) = (&text[range.clone()], range.end);
+        let part = &text[range.clone()];
+        let end = range.end;
         let more = if left.is_empty() {
             0
         } else {

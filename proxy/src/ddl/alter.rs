@@ -166,7 +166,8 @@ impl DdlExecutor<'_> {
         request: AlterRequest<'_>,
         plan: ShardPlan,
     ) -> Result<(), ExecError> {
-        let (entry, shards) = (request.table, self.shards_of(request.table));
+        let entry = request.table;
+        let shards = self.shards_of(request.table);
         let sql = String::from_utf8_lossy(request.run.text).into_owned();
         let mut objects = vec![entry.name.clone()];
         for action in request.actions {
@@ -226,7 +227,8 @@ impl DdlExecutor<'_> {
             .clauses
             .wait_s
             .map_or(self.lock_wait_timeout(), Duration::from_secs);
-        let (mut timer, deadline) = (None, Instant::now() + limit);
+        let mut timer = None;
+        let deadline = Instant::now() + limit;
         if self.stage_of(job).is_some() && !job.resumed {
             match Box::pin(self.take_table(job, plan, limit)).await {
                 Ok(release) => timer = release,

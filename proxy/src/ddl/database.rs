@@ -134,7 +134,8 @@ impl DdlExecutor<'_> {
             .or(self.client.database.name())
             .ok_or_else(ClientError::no_database)?;
         let sql = String::from_utf8_lossy(run.text).into_owned();
-        let (catalog, database) = (self.worker.catalog(), database.to_string());
+        let catalog = self.worker.catalog();
+        let database = database.to_string();
         let step = steps::of_database(&catalog, &database, sql);
         let mut job = self
             .start_job(&step.sql, step.objects, &step.shards)

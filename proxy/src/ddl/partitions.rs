@@ -30,10 +30,12 @@ impl DdlExecutor<'_> {
         let Some(parsed) = PartitionAction::parse(cursor) else {
             return Ok(false);
         };
-        let (catalog, (name, table)) = (self.worker.catalog(), self.table(table)?);
+        let catalog = self.worker.catalog();
+        let (name, table) = self.table(table)?;
         let Some(mut planner) = PartitionPlanner::new(&catalog, &table) else {
             if parsed.is_ok_and(|action| action.is_only_for_rules()) {
-                let (table, why) = (name.to_string(), "it has no RANGE or LIST rule".to_string());
+                let table = name.to_string();
+                let why = "it has no RANGE or LIST rule".to_string();
                 return Err(PartitionError::UnsupportedPartitionChange { table, why }.into());
             }
             return Ok(false);
@@ -220,7 +222,8 @@ impl DdlExecutor<'_> {
         mut planner: PartitionPlanner<'_>,
         (option, statement): (Option<IntervalOption>, &str),
     ) -> Result<(), ExecError> {
-        let (catalog, name) = (self.worker.catalog(), &table.name);
+        let catalog = self.worker.catalog();
+        let name = &table.name;
         let mut rule = rule_of(&catalog, table).ok_or(DdlError::JobCancelled)?;
         rule.options.interval = option;
         interval::check_shards(&catalog, &rule)?;

@@ -56,7 +56,8 @@ async fn read_header(stream: &mut (impl AsyncRead + Unpin)) -> Source {
     let mut start = [0; V2_SIGNATURE.len()];
     stream.read_exact(&mut start).await?;
     if start == *V2_SIGNATURE {
-        let (command, family) = (stream.read_u8().await?, stream.read_u8().await?);
+        let command = stream.read_u8().await?;
+        let family = stream.read_u8().await?;
         let len = usize::from(stream.read_u16().await?);
         if len > V2_BYTES_MAX {
             return Err(HeaderError::Malformed);

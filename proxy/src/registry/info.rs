@@ -130,7 +130,9 @@ impl SessionInfo {
     /// Records the start of a command.
     pub fn begin(&self, command: &'static str, statement: &[u8], now_ms: u64) {
         let mut t = lock(&self.text);
-        (t.command, t.number, t.samples) = (command, t.number + 1, None);
+        t.command = command;
+        t.number = t.number + 1;
+        t.samples = None;
         t.statement.clear();
         let n = statement.len().min(STATEMENT_BYTES_MAX);
         t.statement.extend_from_slice(&statement[..n]);

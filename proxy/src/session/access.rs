@@ -47,7 +47,8 @@ impl SessionAccess {
 
     /// Activates roles.
     pub(crate) fn set_roles(&mut self, roles: BTreeSet<String>) {
-        (self.roles, self.cached) = (roles, RefCell::default());
+        self.roles = roles;
+        self.cached = RefCell::default();
     }
 
     /// Returns the session's privileges; `None` if its user was dropped.

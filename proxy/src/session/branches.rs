@@ -534,7 +534,8 @@ impl Branches {
         let Some(branch) = self.get(shard) else {
             return;
         };
-        let (was_open, under_locks) = (branch.open, branch.pins.locked_tables);
+        let was_open = branch.open;
+        let under_locks = branch.pins.locked_tables;
         branch.open = status & SERVER_STATUS_IN_TRANS != 0;
         if was_open && !branch.open {
             // The statement itself ended the branch (a routine or an implicit commit), so the other branches

@@ -181,7 +181,8 @@ impl ClientIo {
     }
 
     fn budget_exhausted(&self, bytes: usize) -> ReadEnd {
-        let (used, max) = (self.share.budget().used(), self.share.budget().max());
+        let used = self.share.budget().used();
+        let max = self.share.budget().max();
         ReadEnd::Bad(ProtocolError::BuffersFull { bytes, used, max })
     }
 
@@ -421,7 +422,8 @@ impl ClientIo {
         if let Poll::Ready(r) = self.poll_flush(&mut cx) {
             return r;
         }
-        let (limit, since) = (self.write_timeout, Instant::now());
+        let limit = self.write_timeout;
+        let since = Instant::now();
         let flushed = tokio::time::timeout(limit, poll_fn(|cx| self.poll_flush(cx))).await;
         self.blocked += since.elapsed();
         match flushed {

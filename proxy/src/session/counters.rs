@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn kinds_are_counted() {
-        let (mut all, select) = (Counters::default(), Rc::from("select"));
+        let mut all = Counters::default();
+        let select = Rc::from("select");
         all.count(&select);
         all.count(&Rc::from("select"));
         all.count(&Rc::from("insert"));

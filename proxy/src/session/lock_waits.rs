@@ -14,7 +14,8 @@ impl Session {
 
     /// Like [`Self::watch_lock_waits`]. With `target`, no further request may go to another shard meanwhile.
     pub(crate) fn watch_lock_waits_on(&mut self, target: Option<ShardId>) -> Option<Watch> {
-        let (all, branches) = (&self.worker.lock_waits, &mut self.branches);
+        let all = &self.worker.lock_waits;
+        let branches = &mut self.branches;
         let may_deadlock =
             all.is_on() && branches.iter().nth(1).is_some() && branches.in_transaction();
         may_deadlock.then(|| branches.watched_by(all, self.client.info.id, target))

@@ -37,7 +37,8 @@ impl Session {
         running: &RunningStatement,
         calls: &[ShardCall],
     ) -> TracedStatement {
-        let (client, catalog) = (&self.client, self.worker.catalog());
+        let client = &self.client;
+        let catalog = self.worker.catalog();
         let name = |(n, _): &(u32, u64)| catalog.shard_name(ShardId(*n)).to_string();
         let planned = running.planned.map(|at| at - running.began);
         TracedStatement {
@@ -60,14 +61,16 @@ impl Session {
 
     /// Describes the statement, which has failed with a deadlock error.
     pub(super) fn deadlock_victim(&self, at_ms: u64, calls: &[ShardCall]) -> DeadlockVictim {
-        let (shared, catalog) = (&self.worker.shared, self.worker.catalog());
+        let shared = &self.worker.shared;
+        let catalog = self.worker.catalog();
         let thread = |c: &ShardCall| {
             (
                 catalog.shard_name(ShardId(c.shard)).to_string(),
                 c.thread_id.into(),
             )
         };
-        let (now_ms, literals) = (shared.registry.now_ms(), shared.statistics.literals());
+        let now_ms = shared.registry.now_ms();
+        let literals = shared.statistics.literals();
         DeadlockVictim {
             at_ms,
             client: self.client.info.lock_client(0, now_ms, literals),
@@ -82,7 +85,8 @@ impl Session {
         running: &mut RunningStatement,
         calls: &[ShardCall],
     ) -> SlowStatement {
-        let (client, catalog) = (&self.client, self.worker.catalog());
+        let client = &self.client;
+        let catalog = self.worker.catalog();
         let name = |(n, _): &(u32, u64)| catalog.shard_name(ShardId(*n)).to_string();
         let digest = running.digest.as_deref();
         let mut waits = self.shard_times(running, calls);

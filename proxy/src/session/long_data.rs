@@ -75,7 +75,8 @@ impl PendingLongData {
         }
         let share = || BufferShare::of(limits.budget.clone());
         if !self.share.get_or_insert_with(share).grow_to(bytes) {
-            let (used, max) = (limits.budget.used(), limits.budget.max());
+            let used = limits.budget.used();
+            let max = limits.budget.max();
             return Err(PrepareError::LongDataBuffersFull { bytes, used, max }.into());
         }
         self.bytes = bytes;

@@ -73,7 +73,8 @@ impl Session {
             self.client.counters.count(kind);
         }
         let ended = running.ended.unwrap_or_else(Instant::now);
-        let (recorder, registry) = (&self.worker.recorder, &self.worker.shared.registry);
+        let recorder = &self.worker.recorder;
+        let registry = &self.worker.shared.registry;
         let mut m = Measurement {
             at_ms: recorder.ms_at(registry, ended),
             total_us: micros(ended - running.began),
@@ -132,10 +133,12 @@ impl Session {
             } else {
                 audited.digest.text.to_string()
             };
-            let (tables, rows) = (audited.tables.clone(), m.rows_changed + m.rows_sent);
+            let tables = audited.tables.clone();
+            let rows = m.rows_changed + m.rows_sent;
             ((text, m.error), Some(DmlDetail { tables, rows }))
         };
-        let (statistics, who) = (&self.worker.shared.statistics, (m.user, &*self.client.info));
+        let statistics = &self.worker.shared.statistics;
+        let who = (m.user, &*self.client.info);
         statistics.audit_with(AuditEvent::Dml, who, what);
     }
 
@@ -146,7 +149,8 @@ impl Session {
         mut running: RunningStatement,
         calls: &[ShardCall],
     ) {
-        let (recorder, statistics) = (&self.worker.recorder, &self.worker.shared.statistics);
+        let recorder = &self.worker.recorder;
+        let statistics = &self.worker.shared.statistics;
         if let (Some(context), Some(traces)) = (running.trace, &statistics.traces) {
             traces.put(self.traced(context, &m, &running, calls));
         }

@@ -113,7 +113,8 @@ impl Steps {
         scratch: Option<ServerThread>,
         work: impl Future<Output = Result<T, ExecError>>,
     ) -> Result<T, ExecError> {
-        let (mut work, _reset) = (pin!(work), ResetOnDrop(self));
+        let mut work = pin!(work);
+        let _reset = ResetOnDrop(self);
         self.phase.set(Phase::Running);
         let running = poll_fn(|cx| match self.phase.get() {
             Phase::Interrupted => Poll::Ready(None),

@@ -101,7 +101,8 @@ impl Profile {
         (rows, bytes): (u64, usize),
     ) {
         self.end(operator, |node| {
-            (node.shards, node.output) = (shards.to_vec(), Some((rows, bytes)))
+            node.shards = shards.to_vec();
+            node.output = Some((rows, bytes));
         });
     }
 
@@ -114,7 +115,8 @@ impl Profile {
         if let (Some(at), Some((nodes, depth))) = (operator.0, &mut *self.0.borrow_mut())
             && let Some(node) = nodes.get_mut(at)
         {
-            (*depth, node.time) = (node.depth, node.began.elapsed());
+            *depth = node.depth;
+            node.time = node.began.elapsed();
             fill(node);
         }
     }

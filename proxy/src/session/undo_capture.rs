@@ -40,7 +40,8 @@ impl Branches {
                     Err(e) => e.to_string(),
                     Ok(_) => "it was in use".into(),
                 };
-                let (table, shard) = (table.to_string(), name());
+                let table = table.to_string();
+                let shard = name();
                 return Err(TransactionError::UndoSetupFailed { table, shard, why }.into());
             }
             let is_child = children.contains(table);
@@ -56,7 +57,8 @@ impl Branches {
                 Ok(UndoSetup::Refused(why)) => why,
                 Err(e) => return Err(self.abort(e).await),
             };
-            let (table, shard) = (table.to_string(), name());
+            let table = table.to_string();
+            let shard = name();
             return Err(TransactionError::NotUndoable { table, shard, why }.into());
         }
         let bytes = tables.iter().map(|t| worker.image_bytes(shard, t));
@@ -72,7 +74,8 @@ impl Branches {
         if !write_set.may_delete {
             return Vec::new();
         }
-        let (catalog, tables) = (worker.catalog(), &write_set.tables);
+        let catalog = worker.catalog();
+        let tables = &write_set.tables;
         let is_here = |name: &TableName| {
             let table = catalog.tables.get(name);
             table.is_some_and(|t| shards_of(&catalog, t).contains(&shard))

@@ -34,7 +34,8 @@ pub(crate) async fn run(
     } else {
         s.client.class
     };
-    let (settings, database) = (&s.client.settings.plain, s.client.database.on_servers());
+    let settings = &s.client.settings.plain;
+    let database = s.client.database.on_servers();
     let mut lease = pool.lease(class, settings, database).await?;
     let conn = lease.conn()?;
     conn.plan_session(settings, database);

@@ -42,7 +42,8 @@ pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
         return Ok(());
     };
     // Use the query's own settings; the session's may have changed since.
-    let (settings, database) = (&read.settings, read.database.as_ref());
+    let settings = &read.settings;
+    let database = read.database.as_ref();
     let class = s.client.class;
     let rerun = async {
         let mut lease = s

@@ -21,7 +21,8 @@ pub(crate) fn of(mut c: Cursor<'_>, column: &str) -> Result<String, ExecError> {
     if !c.eat("WHERE") {
         return Err(syntax_error().into());
     }
-    let (start, mut depth) = (c.position(), 0usize);
+    let start = c.position();
+    let mut depth = 0usize;
     while !c.at_end() {
         match c.next().map(|t| t.kind) {
             Some(TokenKind::Op(Op::LParen)) => depth += 1,

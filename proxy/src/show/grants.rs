@@ -13,7 +13,8 @@ use wire::resultset::ResultSet;
 /// Returns the account that a statement names, if the session may see it.
 fn visible_account(s: &Session, catalog: &Catalog, of: &NamedUser) -> Result<UserName, ExecError> {
     let own = s.client.user.account();
-    let (account, grants) = (account_name(of, &own), s.client.privileges(catalog)?);
+    let account = account_name(of, &own);
+    let grants = s.client.privileges(catalog)?;
     let key = account.key();
     let own_roles = catalog
         .user(&own)
@@ -27,7 +28,8 @@ fn visible_account(s: &Session, catalog: &Catalog, of: &NamedUser) -> Result<Use
         && !grants.on_database("mysql").has(Privilege::Select)
         && !grants.global().has(Privilege::CreateUser)
     {
-        let (account, other) = (own.to_string(), account.to_string());
+        let other = account.to_string();
+        let account = own.to_string();
         return Err(PrivilegeError::ShowGrantsDenied { account, other }.into());
     }
     Ok(account)
@@ -61,7 +63,8 @@ pub(crate) fn run(
     using: &[NamedUser],
     run: Run<'_>,
 ) -> ExecResult {
-    let (catalog, mariadb) = (run.catalog, s.worker.flavor.get().mariadb);
+    let catalog = run.catalog;
+    let mariadb = s.worker.flavor.get().mariadb;
     let account = visible_account(s, catalog, of)?;
     let key = account.key();
     let user = catalog.user(&account);

@@ -20,7 +20,8 @@ pub(crate) fn rows(s: &Session) -> ResultSet {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[4] = ResultColumn::number("Port", true);
-    let (shared, catalog) = (&s.worker.shared, s.worker.catalog());
+    let shared = &s.worker.shared;
+    let catalog = s.worker.catalog();
     for shard in catalog.shards.values() {
         for instance in shard.instances() {
             let seen = shared

@@ -24,7 +24,8 @@ pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) 
     let filter = filter_clause::of(c, "Variable_name")?;
     // Push the pattern down, so that the servers return fewer rows.
     let like = c.eat("LIKE").then(|| {
-        let (from, to) = (c.position(), c.peek().map_or(0, |t| t.end as usize));
+        let from = c.position();
+        let to = c.peek().map_or(0, |t| t.end as usize);
         String::from_utf8_lossy(run.text.get(from..to).unwrap_or_default()).into_owned()
     });
     let mut missing = Diagnostics::default();
@@ -170,7 +171,8 @@ fn proxy_value(s: &Session, name: &str, value: &str) -> String {
 fn where_text(s: &Session, all: &StatusVariables, filter: &str) -> String {
     let raw = s.client.settings.mode.no_backslash_escapes;
     let row = |(name, value): &(String, String)| {
-        let (name, value) = (quote_string(name, raw), quote_string(value, raw));
+        let name = quote_string(name, raw);
+        let value = quote_string(value, raw);
         listing::row([("Variable_name", name), ("Value", value)])
     };
     listing::filtered(&Vec::from_iter(all.0.iter().map(row)), filter)

@@ -36,7 +36,8 @@ pub(super) fn advice(
     if current == PlanCost::OneShard {
         return None;
     }
-    let (mut tried, mut best) = (0, (current, Vec::new()));
+    let mut tried = 0;
+    let mut best = (current, Vec::new());
     let all: Vec<Vec<Candidate>> = planned
         .tables
         .iter()
@@ -119,7 +120,8 @@ fn candidate_keys(
     let columns = table.definition.columns.iter().map(|c| &c.name);
     let named = columns.filter(|c| names.iter().any(|n| n.eq_ignore_ascii_case(c)));
     let by = |column: &String| {
-        let (now, table) = (table.sharding(), sharded_by(catalog, table, column)?);
+        let now = table.sharding();
+        let table = sharded_by(catalog, table, column)?;
         let mut both = now.into_iter().zip(table.sharding());
         if both.any(|(now, then)| now.key == then.key && now.is_placed_like(then)) {
             return None;

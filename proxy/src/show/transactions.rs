@@ -49,7 +49,8 @@ pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
     let names = ["Transaction", "Coordinator", "Shard", "Age", "Decision"];
     let mut set = ResultSet::with_text_columns(&names);
     for branch in branches {
-        let (gid, shard) = (branch.xid.gid, branch.xid.shard);
+        let gid = branch.xid.gid;
+        let shard = branch.xid.shard;
         set.row([
             gid.to_string(),
             run.catalog.shard_name(gid.coordinator()).to_string(),

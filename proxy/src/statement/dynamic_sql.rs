@@ -184,7 +184,8 @@ async fn revalidate(
     };
     let text = known.text.as_bytes();
     let now = (s.client.database.clone(), s.client.settings.mode);
-    (s.client.database, s.client.settings.mode) = (known.database.clone(), known.mode);
+    s.client.database = known.database.clone();
+    s.client.settings.mode = known.mode;
     let open = super::parameter_conversion::plan_after_cutover(s, text).await;
     (s.client.database, s.client.settings.mode) = now;
     let planned = open?;

@@ -77,7 +77,8 @@ pub(super) async fn run_with(
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let mode = s.client.settings.mode;
+    let flavor = s.worker.flavor.get();
     let tokens = s.lex(text)?.tokens;
     if tokens.iter().filter(|t| t.kind == TokenKind::Param).count() != values.len() {
         return Err(PrepareError::WrongValues.into());
@@ -110,7 +111,8 @@ pub(super) async fn using_values(
     (text, at): (&[u8], usize),
     run: Run<'_>,
 ) -> Result<Vec<ParameterValue>, ExecError> {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let mode = s.client.settings.mode;
+    let flavor = s.worker.flavor.get();
     let is_call = Lexed::new(text, mode, flavor)
         .is_ok_and(|l| Cursor::new(text, &l.tokens, mode).is_word("CALL"));
     let cursor = Cursor::new(run.text, &run.lexed.tokens, mode).at(at);

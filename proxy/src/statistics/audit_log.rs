@@ -23,7 +23,8 @@ pub(super) struct AuditLog {
 impl AuditLog {
     /// Opens or creates the file and continues its hash chain.
     pub(super) fn open(path: &Path, bytes_max: u64) -> io::Result<Self> {
-        let ((chain, complete_len), file) = (end_of(path)?, open(path)?);
+        let (chain, complete_len) = end_of(path)?;
+        let file = open(path)?;
         if file.metadata()?.len() > complete_len {
             file.set_len(complete_len)?;
         }
@@ -62,7 +63,9 @@ fn end_of(path: &Path) -> io::Result<(AuditChain, u64)> {
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Default::default()),
         Err(e) => return Err(e),
     };
-    let (mut last, mut complete_len, mut line) = (Vec::new(), 0, Vec::new());
+    let mut last = Vec::new();
+    let mut complete_len = 0;
+    let mut line = Vec::new();
     let mut lines = BufReader::new(file);
     while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
         complete_len += line.len() as u64;

@@ -64,7 +64,8 @@ impl Collected {
         let last_ms = std::mem::replace(&mut self.until_ms, now_ms);
         let from_ms = last_ms.clamp(now_ms.saturating_sub(GAP_MS_MAX), now_ms);
         for minute in from_ms / MINUTE_MS..=now_ms / MINUTE_MS {
-            let (start_ms, mut interval) = (minute * MINUTE_MS, Interval::default());
+            let start_ms = minute * MINUTE_MS;
+            let mut interval = Interval::default();
             interval.summary.recorded_ms = now_ms.min(start_ms + MINUTE_MS) - from_ms.max(start_ms);
             interval.summary.proxies = proxies.clone();
             all.push((start_ms / 1_000, interval));

@@ -35,10 +35,8 @@ impl Collector for Durations {
         }
         let count = totals.latency.count();
         buckets.push((f64::INFINITY, count - before));
-        let (name, help) = (
-            "statement_duration_seconds",
-            "Time from a statement's first byte to the end of its response",
-        );
+        let name = "statement_duration_seconds";
+        let help = "Time from a statement's first byte to the end of its response";
         let sum = totals.total_us as f64 / 1e6;
         encoder
             .encode_descriptor(name, help, None, MetricType::Histogram)?

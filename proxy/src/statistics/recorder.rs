@@ -136,8 +136,10 @@ impl Recorder {
             return;
         };
         let shard = |n| catalog.shard_name(ShardId(n)).to_string();
-        let (counts, mut interval) = (self.digests.borrow_mut().take(shard), self.interval.take());
-        (interval.digests, interval.summary.stats) = (counts.digests, counts.others);
+        let counts = self.digests.borrow_mut().take(shard);
+        let mut interval = self.interval.take();
+        interval.digests = counts.digests;
+        interval.summary.stats = counts.others;
         self.shared.add_batch(minute * MINUTE_S, interval);
     }
 

@@ -112,7 +112,8 @@ mod tests {
     fn a_worker_under_load_is_pinned_if_each_core_has_one() {
         scheduling::set_batch(false);
         let all = Cores::of_process().unwrap();
-        let (cores, now) = (all.0.len(), || Cores::of_this_thread().unwrap());
+        let cores = all.0.len();
+        let now = || Cores::of_this_thread().unwrap();
         let one_too_many = Batching::new(8, (0, cores + 1));
         rush(&one_too_many);
         assert_eq!(now(), all);

@@ -87,7 +87,8 @@ mod tests {
 
     #[test]
     fn an_entry_is_valid_for_its_text_and_epoch_until_it_expires() {
-        let (known, now) = (DefinitionCache::new(AGE_MAX), Instant::now());
+        let known = DefinitionCache::new(AGE_MAX);
+        let now = Instant::now();
         known.insert(shown("a?"), (7, now), "a😀");
         assert_eq!(known.get(&shown("a?"), (7, now)).as_deref(), Some("a😀"));
         assert_eq!(known.get(&shown("b?"), (7, now)), None);
@@ -100,7 +101,8 @@ mod tests {
 
     #[test]
     fn the_cache_takes_bounded_memory() {
-        let (known, when) = (DefinitionCache::new(AGE_MAX), (1, Instant::now()));
+        let known = DefinitionCache::new(AGE_MAX);
+        let when = (1, Instant::now());
         let half = "x".repeat(BYTES_MAX / 2);
         known.insert(shown("a"), when, &half);
         known.insert(shown("b"), when, &half);

@@ -146,7 +146,8 @@ impl Worker {
     fn may_go_on_waiting(&self, shard: ShardId, session: Option<&SessionInfo>) -> bool {
         let limit =
             Duration::from_millis(self.catalog.borrow().integer_setting("failover_buffer_ms"));
-        let (mut outages, now) = (self.failover.outages.borrow_mut(), Instant::now());
+        let mut outages = self.failover.outages.borrow_mut();
+        let now = Instant::now();
         let (first, last) = outages.entry(shard).or_insert((now, now));
         if now - *last > limit {
             *first = now;

@@ -37,7 +37,8 @@ type Attempts = HashMap<(u64, String), Instant>;
 impl Worker {
     /// Maintains the partitions for the lifetime of the proxy.
     pub(crate) async fn maintain_partitions(&self) {
-        let (mut updates, mut attempts) = (self.shared.meta.watch(), Attempts::new());
+        let mut updates = self.shared.meta.watch();
+        let mut attempts = Attempts::new();
         loop {
             let catalog = updates.borrow_and_update().clone();
             attempts.retain(|_, at| at.elapsed() < RETRY_INTERVAL);
@@ -139,7 +140,8 @@ impl Worker {
             owner: 0,
             origin: Arc::new(origin),
         };
-        let (task, state) = (plan.task, JobState::Background);
+        let task = plan.task;
+        let state = JobState::Background;
         let start = Command::Partition(PartitionCommand::Start { job, task, state });
         // In a later catalog the option may be gone. Any change of the catalog leads to another pass.
         let is_started = catalog.apply(&start).is_ok()

@@ -20,10 +20,8 @@ impl Worker {
     ) -> Result<ServerConn, ShardError> {
         let name = catalog.shard_name(shard);
         let Some(handle) = self.shared.shards().get(name).cloned() else {
-            let (shard, why) = (
-                name.to_string(),
-                "this proxy has no account for it".to_string(),
-            );
+            let shard = name.to_string();
+            let why = "this proxy has no account for it".to_string();
             return Err(AvailabilityError::Unreachable { shard, why }.into());
         };
         ServerConn::connect(&handle.login, ConnClass::default(), Rc::default(), 1).await
@@ -68,7 +66,8 @@ impl Worker {
         }
         let shards = self.shared.shards();
         let unreachable = |why: &str| {
-            let (shard, why) = (name.to_string(), why.to_string());
+            let shard = name.to_string();
+            let why = why.to_string();
             ShardError::from(AvailabilityError::Unreachable { shard, why })
         };
         let handle = shards.get(name).ok_or_else(|| {
@@ -93,9 +92,11 @@ impl Worker {
     }
 
     fn open_pool(&self, shard: ShardId, id: InstanceId, handle: &ShardHandle) -> Rc<ShardPool> {
-        let (shared, worker) = (self.shared.clone(), self.index);
+        let shared = self.shared.clone();
+        let worker = self.index;
         let limits = move |health: &InstanceHealth| shared.pool_limits(worker, shard, health);
-        let (login, health) = (handle.login.clone(), handle.health.clone());
+        let login = handle.login.clone();
+        let health = handle.health.clone();
         let pool = ShardPool::new(login, health, limits(&handle.health), self.fresh.clone());
         let shared = self.shared.clone();
         pool.follow_health(limits, move || shared.registry.wake_sessions_of(worker));
@@ -138,7 +139,8 @@ impl Worker {
     /// Drops the pools whose account was replaced or whose term has ended. Existing leases last until their
     /// work ends.
     fn drop_old_accounts(&self) {
-        let (handles, catalog) = (self.shared.shards(), self.catalog());
+        let handles = self.shared.shards();
+        let catalog = self.catalog();
         let is_old = |p: &InstancePool| {
             let pool = &p.pool;
             let now = handles.get(catalog.shard_name(p.shard)).map(|h| &h.login);

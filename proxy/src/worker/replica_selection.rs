@@ -59,7 +59,8 @@ impl Worker {
         let candidates = self.candidates(shard);
         let avoided = self.replicas.avoided_until.borrow();
         let eligible = candidates.replicas.iter().filter(|r| {
-            let (login, SyncPoint { at, epoch }) = (&r.pool.login, r.applied);
+            let login = &r.pool.login;
+            let SyncPoint { at, epoch } = r.applied;
             at > demand.after
                 && epoch >= demand.epoch
                 && login.accounts.as_ref().is_none_or(|a| at > a.last_added())
@@ -78,7 +79,8 @@ impl Worker {
 
     /// Returns true if the replica of `pool` has applied every change that preceded catalog `epoch`.
     pub(crate) fn has_applied(&self, shard: ShardId, pool: &ShardPool, epoch: u64) -> bool {
-        let (catalog, report) = (self.catalog(), self.shared.topology.report(shard));
+        let catalog = self.catalog();
+        let report = self.shared.topology.report(shard);
         let replicas = catalog.shards.get(&shard).map(|s| s.replicas());
         let mut replicas = replicas.unwrap_or_default().iter();
         let replica = replicas.find(|r| *r.name == *pool.login.shard);
@@ -88,13 +90,15 @@ impl Worker {
 
     /// Keeps reads away from a replica for a moment.
     pub(crate) fn avoid_replica(&self, replica: InstanceId) {
-        let (mut avoided, now) = (self.replicas.avoided_until.borrow_mut(), Instant::now());
+        let mut avoided = self.replicas.avoided_until.borrow_mut();
+        let now = Instant::now();
         avoided.retain(|_, until| *until > now);
         avoided.insert(replica, now + AVOID_FOR);
     }
 
     fn candidates(&self, shard: ShardId) -> Rc<Candidates> {
-        let (shared, cache) = (&self.shared, &self.replicas.candidates);
+        let shared = &self.shared;
+        let cache = &self.replicas.candidates;
         let versions = (shared.topology.version(), shared.directory.version());
         if self.replicas.versions.replace(versions) != versions {
             cache.take();
@@ -109,7 +113,8 @@ impl Worker {
 
     fn find_candidates(&self, id: ShardId) -> Option<Candidates> {
         self.shared.topology.track_positions(id);
-        let (catalog, report) = (self.catalog(), self.shared.topology.report(id)?);
+        let catalog = self.catalog();
+        let report = self.shared.topology.report(id)?;
         let shard = catalog.shards.get(&id).filter(|s| s.term == report.term)?;
         let is_primary_up = self.pool(id).ok()?.is_up() && shard.replication.change.is_none();
         let zone = &self.shared.config.zone;

@@ -56,7 +56,8 @@ impl Worker {
     fn epoch_lag(&self, check: &EpochCheck) -> WorkerLag {
         // The request may arrive before the task that follows the catalog has run.
         self.set_catalog(self.shared.catalog());
-        let (worker, epoch) = (self.index, self.epoch());
+        let worker = self.index;
+        let epoch = self.epoch();
         let now = self.shared.registry.now_ms();
         let concerns = |m: &router::IdentifierSet| check.tables.iter().any(|t| m.may_reference(t));
         WorkerLag {

@@ -58,7 +58,8 @@ impl Worker {
                 .flat_map(Job::staged_tables),
         );
         for name in names {
-            let (table, restored) = (name.clone(), OnceCell::new());
+            let table = name.clone();
+            let restored = OnceCell::new();
             pending.insert(
                 name.to_string(),
                 Rc::new(PendingUndoLog { table, restored }),
@@ -76,7 +77,8 @@ impl Worker {
     /// Restores an undo log. After `patience`, that is left to the background task and to the transactions.
     pub(crate) async fn restore_after_cutover(&self, log: &Rc<PendingUndoLog>, patience: Duration) {
         let restore = async || {
-            let (catalog, tables) = (self.catalog(), [log.table.clone()]);
+            let catalog = self.catalog();
+            let tables = [log.table.clone()];
             let _ = tokio::time::timeout(patience, self.restore_undo_logs(&catalog, &tables)).await;
         };
         log.restored.get_or_init(restore).await;

@@ -21,8 +21,10 @@ pub(crate) async fn copy(
     verb: &str,
 ) -> Result<Option<u64>, ReshardError> {
     let mut batches: BTreeMap<ShardId, Batch> = BTreeMap::new();
-    let (mut count, mut all_known) = (0, true);
-    let (mut sent, mut affected) = (0, 0);
+    let mut count = 0;
+    let mut all_known = true;
+    let mut sent = 0;
+    let mut affected = 0;
     let mut note = |response: Option<OkPacket>| {
         let Some(ok) = response else { return };
         affected += ok.affected_rows;

@@ -168,7 +168,8 @@ impl Checkpoint {
 
     /// Deletes the job's row move marker.
     pub(crate) async fn unmark_rows_moved(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
-        let (job, id) = (self.job.0, ROWS_MOVED.0);
+        let job = self.job.0;
+        let id = ROWS_MOVED.0;
         let sql =
             format!("DELETE FROM shardwright_sys.reshard WHERE job = {job} AND table_id = {id}");
         Ok(conn.run(&sql).await.map(drop)?)
@@ -176,7 +177,9 @@ impl Checkpoint {
 
     /// True if the shard has the marker of this direction. Waits for a transaction that is writing it.
     pub(crate) async fn has_moved_rows(self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
-        let (job, direction, id) = (self.job.0, self.direction(), ROWS_MOVED.0);
+        let job = self.job.0;
+        let direction = self.direction();
+        let id = ROWS_MOVED.0;
         let sql = format!(
             "SELECT 1 FROM shardwright_sys.reshard \
              WHERE job = {job} AND direction = '{direction}' AND table_id = {id} FOR UPDATE"
@@ -186,7 +189,8 @@ impl Checkpoint {
 
     /// Deletes the checkpoint, so that the shadow tables count as empty.
     pub(crate) async fn clear(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
-        let (job, direction) = (self.job.0, self.direction());
+        let job = self.job.0;
+        let direction = self.direction();
         let sql = format!(
             "DELETE FROM shardwright_sys.reshard WHERE job = {job} AND direction = '{direction}'"
         );

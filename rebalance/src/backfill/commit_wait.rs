@@ -42,14 +42,16 @@ pub(crate) async fn wait_for(
 
 impl RowLocker<'_> {
     fn lock_timeout(&self) -> ReshardError {
-        let (name, shard) = (&self.table.name, &self.conn.shard);
+        let name = &self.table.name;
+        let shard = &self.conn.shard;
         ReshardError::new(format!(
             "timed out waiting for row locks of {name} on {shard}"
         ))
     }
 
     async fn keys(&mut self, condition: &str, lock: &str) -> Result<Keys, ReshardError> {
-        let (key, copy) = (&self.table.key, self.copy);
+        let key = &self.table.key;
+        let copy = self.copy;
         // A lock on a secondary index would not wait for changes to other columns.
         let sql = format!(
             "SELECT {} FROM {copy} FORCE INDEX (PRIMARY) WHERE {condition}{lock}",
@@ -57,7 +59,8 @@ impl RowLocker<'_> {
         );
         self.conn.query(sql.as_bytes()).await?;
         self.conn.flush().await?;
-        let (mut rows, mut keys) = (RowStream::new(self.conn, KEY_BYTES_MAX), Keys::new());
+        let mut rows = RowStream::new(self.conn, KEY_BYTES_MAX);
+        let mut keys = Keys::new();
         while rows.next_row(self.conn).await? {
             let cells = decode_text_row(rows.row(), rows.columns().len())?.into_iter();
             let text = |cell: Option<Vec<u8>>| {

@@ -41,7 +41,9 @@ impl SourceRows<'_> {
     /// Waits for the transactions that have changed the rows. This is a statement of its own: one that also
     /// writes would win deadlocks against the application's small transactions.
     pub(crate) async fn wait_for_commits(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
-        let (counts, serving, rows) = (&self.conversion.counts, self.serving, self.condition);
+        let counts = &self.conversion.counts;
+        let serving = self.serving;
+        let rows = self.condition;
         let sql = format!("SELECT {counts} FROM {serving} WHERE {rows} LOCK IN SHARE MODE");
         conn.run(&sql).await?;
         Ok(())
@@ -75,13 +77,16 @@ impl SourceRows<'_> {
     }
 
     fn select(self, condition: &str) -> String {
-        let (list, serving) = (&self.conversion.select_list, self.serving);
+        let list = &self.conversion.select_list;
+        let serving = self.serving;
         format!("SELECT {list} FROM {serving} WHERE {condition}")
     }
 
     /// Replaces the temporary table with one that has the converted rows.
     async fn fill_scratch(self, conn: &mut ServerConn, rows: &str) -> Result<(), ReshardError> {
-        let (scratch, columns, shadow) = (scratch(), &self.table.columns, self.table.shadow_sql());
+        let scratch = scratch();
+        let columns = &self.table.columns;
+        let shadow = self.table.shadow_sql();
         let retyped = self.conversion.retyped.as_ref();
         let alter =
             |n: usize| retyped.map(|clauses| format!("ALTER TABLE {scratch} {}", clauses[n]));
@@ -112,7 +117,8 @@ impl SourceRows<'_> {
         into: Sink<'_>,
         rows: &str,
     ) -> Result<OkPacket, ReshardError> {
-        let (columns, mut select) = (&self.table.columns, self.select(rows));
+        let columns = &self.table.columns;
+        let mut select = self.select(rows);
         if matches!(into, Sink::Scratch) || self.conversion.retyped.is_some() {
             self.fill_scratch(conn, rows).await?;
             select = format!("SELECT {columns} FROM {}", scratch());
@@ -156,8 +162,11 @@ impl SourceRows<'_> {
         conn: &mut ServerConn,
         into: Sink<'_>,
     ) -> Result<(), ReshardError> {
-        let (key, serving, rows) = (&self.table.key, self.serving, self.condition);
-        let (list, shown) = (key.select_list(), key.shown_list());
+        let key = &self.table.key;
+        let serving = self.serving;
+        let rows = self.condition;
+        let list = key.select_list();
+        let shown = key.shown_list();
         let sql =
             format!("SELECT {shown}, {list} FROM {serving} WHERE {rows} LIMIT {SEARCHED_MAX}");
         let found = conn.run(&sql).await?.text_rows()?;

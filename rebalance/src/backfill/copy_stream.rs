@@ -229,11 +229,14 @@ impl CopyStream {
 
     /// Copies until an error occurs, and stores the error in the stream's state.
     pub(crate) async fn run(mut self) {
-        let (state, shared) = (self.state.clone(), self.shared.clone());
-        let (mut last_chunk, mut ended) = ((0, Duration::ZERO), Instant::now());
+        let state = self.state.clone();
+        let shared = self.shared.clone();
+        let mut last_chunk = (0, Duration::ZERO);
+        let mut ended = Instant::now();
         loop {
             // Use the current limits, so that lifting one ends the rest early.
-            let (rate, percent) = (&self.shared.rows_per_second, &self.shared.work_percent);
+            let rate = &self.shared.rows_per_second;
+            let percent = &self.shared.work_percent;
             let rests_until = ended + rest_time(last_chunk, rate.get(), percent.get());
             let step = async {
                 let _guard = state.step_lock.lock().await;
@@ -247,7 +250,10 @@ impl CopyStream {
                 Ok::<_, ReshardError>((changed, copied, began.elapsed()))
             };
             match step.await {
-                Ok((_, Some(rows), took)) => (last_chunk, ended) = ((rows, took), Instant::now()),
+                Ok((_, Some(rows), took)) => {
+                    last_chunk = (rows, took);
+                    ended = Instant::now();
+                }
                 Ok((true, None, _)) => {}
                 Ok((false, None, _)) => {
                     self.readers.clear_idle();
@@ -280,7 +286,8 @@ impl CopyStream {
         self.state.applied.replace(reached);
         self.state.seen.replace(seen);
         if self.checkpointed_at.elapsed() > CHECKPOINT_INTERVAL && self.checkpointed != resume {
-            let (checkpoint, source) = (self.shared.checkpoint, self.source);
+            let checkpoint = self.shared.checkpoint;
+            let source = self.source;
             // Skip this while statements are buffered: the cutover is about to recheck the rows.
             if !self.shared.is_renamed_away.get() {
                 self.recheck_mismatches().await?;
@@ -295,14 +302,16 @@ impl CopyStream {
             checkpoint
                 .set_resume_point(conn, (&resume, primaries), has_mismatches)
                 .await?;
-            (self.checkpointed_at, self.checkpointed) = (Instant::now(), resume);
+            self.checkpointed_at = Instant::now();
+            self.checkpointed = resume;
         }
         Ok(any)
     }
 
     /// Drops the mismatches whose rows now agree.
     async fn recheck_mismatches(&mut self) -> Result<(), ReshardError> {
-        let (shared, mismatches) = (&self.shared, self.state.mismatches.borrow().clone());
+        let shared = &self.shared;
+        let mismatches = self.state.mismatches.borrow().clone();
         let left = recheck(
             &mut self.writers,
             &shared.tables,
@@ -332,7 +341,8 @@ impl CopyStream {
 
     async fn copy_keys(&mut self, keys: ChangedKeys) -> Result<(), ReshardError> {
         for (n, keys) in keys {
-            let (mut rows, mut by_shadow) = (Vec::new(), Vec::new());
+            let mut rows = Vec::new();
+            let mut by_shadow = Vec::new();
             for changed in keys {
                 match changed {
                     ChangedRows::Row(condition) => rows.push(condition),
@@ -356,7 +366,8 @@ impl CopyStream {
         conditions: &[Box<str>],
     ) -> Result<(), ReshardError> {
         let table = &self.shared.tables.clone()[n];
-        let (key, met) = (&table.key, conditions.join(" OR "));
+        let key = &table.key;
+        let met = conditions.join(" OR ");
         for target in &table.targets {
             let mut low: Option<Vec<Literal>> = None;
             loop {
@@ -384,7 +395,8 @@ impl CopyStream {
 
     /// Brings these rows up to date in the shadow table.
     async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), ReshardError> {
-        let (shared, rows) = (self.shared.clone(), keys.join(" OR "));
+        let shared = self.shared.clone();
+        let rows = keys.join(" OR ");
         let table = &shared.tables[n];
         let _guard = if table.needs_serial_steps() {
             Some(shared.relocation_lock.lock().await)
@@ -427,7 +439,9 @@ impl CopyStream {
             return Ok(None);
         };
         let shared = self.shared.clone();
-        let (table, checkpoint, source) = (&shared.tables[n], shared.checkpoint, self.source);
+        let table = &shared.tables[n];
+        let checkpoint = shared.checkpoint;
+        let source = self.source;
         let _guard = if table.needs_serial_steps() {
             Some(shared.relocation_lock.lock().await)
         } else {

@@ -17,7 +17,8 @@ pub(crate) struct StreamPermit<'s>(&'s StreamLimiter);
 impl StreamLimiter {
     /// Returns a permit; `None` while the limit is reached.
     pub(crate) fn begin(&self) -> Option<StreamPermit<'_>> {
-        let (max, running) = (self.max.get(), self.running.get());
+        let max = self.max.get();
+        let running = self.running.get();
         (max == 0 || running < max).then(|| {
             self.running.set(running + 1);
             StreamPermit(self)
@@ -48,7 +49,8 @@ mod tests {
     #[test]
     fn a_stream_limit_applies_once_it_is_set() {
         let limiter = StreamLimiter::default();
-        let (first, second) = (limiter.begin(), limiter.begin());
+        let first = limiter.begin();
+        let second = limiter.begin();
         assert!(first.is_some() && second.is_some());
         limiter.max.set(1);
         drop(first);
@@ -59,7 +61,8 @@ mod tests {
 
     #[test]
     fn streams_rest_for_the_stricter_limit() {
-        let (rows, took) = (5_000, Duration::from_secs(1));
+        let rows = 5_000;
+        let took = Duration::from_secs(1);
         let seconds = |per_second, percent| rest_time((rows, took), per_second, percent).as_secs();
         assert_eq!(seconds(0, 100), 0);
         assert_eq!(seconds(1_000, 100), 4);

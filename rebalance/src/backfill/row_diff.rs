@@ -72,7 +72,8 @@ async fn fingerprints(
     (shards, copy): Side<'_>,
     rows: &str,
 ) -> Result<BTreeMap<String, u64>, ReshardError> {
-    let (print, key) = (&table.fingerprint, table.key.select_list());
+    let print = &table.fingerprint;
+    let key = table.key.select_list();
     let mut out = BTreeMap::<String, u64>::new();
     for shard in shards {
         let conn = conns.on(*shard).await?;
@@ -100,7 +101,8 @@ pub(crate) async fn find_mismatches(
     serving: Side<'_>,
     rows: &str,
 ) -> Result<BTreeSet<Mismatch>, ReshardError> {
-    let (next, mut out) = (table.shadow_sql(), BTreeSet::new());
+    let next = table.shadow_sql();
+    let mut out = BTreeSet::new();
     // Each shard has all rows of a reference table.
     let together = match table.to {
         Placement::Reference => 1,
@@ -146,7 +148,8 @@ pub(crate) async fn recheck(
             .map(|d| &*d.1)
             .collect();
         for some in rows.chunks(NAMED_MAX) {
-            let (copy, rows) = (serving(table), some.join(" OR "));
+            let copy = serving(table);
+            let rows = some.join(" OR ");
             out.extend(find_mismatches(conns, (n, table), (&table.sources, &copy), &rows).await?);
         }
     }

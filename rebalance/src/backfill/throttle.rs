@@ -84,7 +84,8 @@ impl Throttle {
     }
 
     async fn probe(&mut self, limits: &ReshardLimits) -> Option<String> {
-        let (threads_max, lag_max_s) = (limits.threads_running_max, limits.replica_lag_s_max);
+        let threads_max = limits.threads_running_max;
+        let lag_max_s = limits.replica_lag_s_max;
         let commit_max_ms = u128::from(limits.commit_ms_max);
         if threads_max == 0 && lag_max_s == 0 && commit_max_ms == 0 {
             return None;
@@ -104,7 +105,8 @@ impl Throttle {
                 && let Ok(took) = commit_latency(conn).await
                 && took.as_millis() > commit_max_ms
             {
-                let (shard, ms) = (&conn.shard, took.as_millis());
+                let shard = &conn.shard;
+                let ms = took.as_millis();
                 return Some(format!("a commit takes {ms} ms on {shard}"));
             }
             if lag_max_s == 0 {

@@ -107,7 +107,8 @@ impl BinlogReader {
             }
             EventContent::Gtid(gtid) => {
                 self.end_transaction();
-                (self.open_gtid, self.is_seeking) = (Some(*gtid), false);
+                self.open_gtid = Some(*gtid);
+                self.is_seeking = false;
             }
             EventContent::TableMap(map) => self.map(map),
             EventContent::Rows(rows) => {
@@ -150,7 +151,8 @@ impl BinlogReader {
         if self.prepared.is_empty() && !self.in_transaction {
             pending.reached = self.position.clone();
             if self.open_gtid.is_none() && !self.is_seeking {
-                let (position, gtids) = (Some(self.position.clone()), self.gtids.clone());
+                let position = Some(self.position.clone());
+                let gtids = self.gtids.clone();
                 pending.resume = ResumePoint { position, gtids };
             }
         } else {
@@ -181,7 +183,9 @@ impl BinlogReader {
             return Ok(());
         };
         let table = &self.tables[*n];
-        let (wanted, open, mut unread) = (table.key.logged_columns(), &mut self.open, false);
+        let wanted = table.key.logged_columns();
+        let open = &mut self.open;
+        let mut unread = false;
         if !rows.covers_columns(&wanted) || !table.cascades.iter().all(|c| c.is_logged(rows)) {
             return Err(ReshardError::binlog_lost(format!(
                 "a change of {} is in the binary log without its key: set binlog_row_image = FULL",

@@ -110,14 +110,16 @@ impl<C: ChangeConsumer> ChangeLogReader<C> {
     /// Queues the oldest entries. Returns each log's name followed by their ids, and true if there are no
     /// more.
     async fn enqueue_entries(&mut self) -> Result<(Vec<Vec<String>>, bool), ReshardError> {
-        let (mut entries, mut is_complete) = (Vec::new(), true);
+        let mut entries = Vec::new();
+        let mut is_complete = true;
         for (n, table) in self
             .tables
             .iter()
             .enumerate()
             .filter(|(_, table)| table.sources.contains(&self.source))
         {
-            let (log, key) = (log_name(self.job, table.id), &table.key);
+            let log = log_name(self.job, table.id);
+            let key = &table.key;
             let arguments = [
                 &log,
                 &key.logged_columns().len().to_string(),

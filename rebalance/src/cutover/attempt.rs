@@ -43,7 +43,8 @@ pub(crate) async fn run_attempt(
     pause: Duration,
     tables: &mut impl BufferedTables,
 ) -> Result<AttemptOutcome, ReshardError> {
-    let (updates, mut buffered_since) = (cx.meta.watch(), None);
+    let updates = cx.meta.watch();
+    let mut buffered_since = None;
     let mut times = StageTimes::default();
     let reply_to =
         |done: Result<(), ReshardError>| done.map_or_else(Reply::Failed, |()| Reply::Done);

@@ -56,7 +56,10 @@ pub(crate) async fn kill_old(peers: &Peers, job: JobId, limit: Duration) -> u32 
         if !heard.iter().any(|h| h.result == Ok(KillOutcome::Done)) {
             continue;
         }
-        let (proxy, session, user, s) = (k.proxy, k.id, k.user, k.since.as_secs());
+        let proxy = k.proxy;
+        let session = k.id;
+        let user = k.user;
+        let s = k.since.as_secs();
         tracing::warn!(%proxy, session, user, s, "killed a session that blocked a cutover");
         killed += 1;
     }
@@ -72,7 +75,10 @@ pub(crate) async fn any(peers: &Peers, job: JobId, at_least: Duration) -> bool {
 pub(crate) async fn with_blocker(peers: &Peers, job: JobId, error: ReshardError) -> ReshardError {
     let all = find_blockers(peers, job, REPORT_AGE_MIN).await;
     let Some(k) = all.first() else { return error };
-    let (id, user, proxy, s) = (k.id, &k.user, &k.proxy, k.since.as_secs());
+    let id = k.id;
+    let user = &k.user;
+    let proxy = &k.proxy;
+    let s = k.since.as_secs();
     ReshardError::new(format!(
         "{error}; session {id} of {user} at {proxy} has used the tables in a transaction for {s} s"
     ))

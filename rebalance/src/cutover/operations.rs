@@ -65,7 +65,8 @@ where
     A: Future<Output = Result<T, ReshardError>>,
 {
     let asked = conns.iter_mut().map(|(shard, conn)| {
-        let (shard, result) = (*shard, ask(*shard, conn));
+        let result = ask(*shard, conn);
+        let shard = *shard;
         async move { (shard, result.await) }
     });
     join_all(asked).await
@@ -126,7 +127,8 @@ impl RenameHook {
         }
         let copies: Vec<_> = tables.iter().map(|t| (&t.name, &t.shadow)).collect();
         for table in &tables {
-            let (name, keys) = (&table.name, &table.target_keys);
+            let name = &table.name;
+            let keys = &table.target_keys;
             match self {
                 RenameHook::BeforeAway => {
                     if foreign_keys::has_name_conflict(table, &plan.tables) {
@@ -198,7 +200,8 @@ impl<'r> Cutover<'r> {
         (plan, shared): (&'r CopyPlan, &'r SharedState),
         streams: &'r StreamStates,
     ) -> Result<Self, ReshardError> {
-        let (mut conns, mut others) = (BTreeMap::new(), BTreeMap::new());
+        let mut conns = BTreeMap::new();
+        let mut others = BTreeMap::new();
         for shard in plan.affected_shards() {
             let mut conn = servers.open(shard, Role::Cutover).await?;
             if has_foreign_keys(plan) {
@@ -357,7 +360,9 @@ impl<'r> Cutover<'r> {
     }
 
     pub(crate) async fn rename_away(&mut self, until: Instant) -> Result<(), ReshardError> {
-        let (plan, shared, streams) = (self.plan, self.shared, self.streams);
+        let plan = self.plan;
+        let shared = self.shared;
+        let streams = self.streams;
         let mut guards = Vec::new();
         for stream in streams.values() {
             guards.push(stream.step_lock.lock().await);
@@ -390,7 +395,8 @@ impl<'r> Cutover<'r> {
             let began = Instant::now();
             let seen = |stream: &StreamState| stream.seen.borrow().clone();
             let caught_up = self.catch_up(until + pause / 2, seen).await;
-            let (took, is_late) = (began.elapsed(), Instant::now() > until);
+            let took = began.elapsed();
+            let is_late = Instant::now() > until;
             if is_late && took * 2 >= pause {
                 let cause = match caught_up {
                     Ok(()) => "rows change faster than they are copied".to_string(),
@@ -453,7 +459,8 @@ impl<'r> Cutover<'r> {
             let largest = self.counters.entry(copy.clone()).or_default();
             *largest = (*next).max(*largest);
         }
-        let (left, none) = (&self.counters, Counters::new());
+        let left = &self.counters;
+        let none = Counters::new();
         let raised = run_on_all(&mut self.conns, |shard, conn| {
             let known = known.get(&shard).unwrap_or(&none);
             auto_increment::raise((conn, shard), (tables, known), left)
@@ -464,7 +471,9 @@ impl<'r> Cutover<'r> {
     /// Renames the shadow tables into place and checkpoints the binlog positions at which the reverse
     /// catch-up starts.
     pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), ReshardError> {
-        let (servers, plan, streams) = (self.servers, self.plan, self.streams);
+        let servers = self.servers;
+        let plan = self.plan;
+        let streams = self.streams;
         let mut guards = Vec::new();
         for stream in streams.values() {
             guards.push(stream.step_lock.lock().await);

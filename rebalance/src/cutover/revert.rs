@@ -50,7 +50,8 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
         foreign_keys::drop_regained(&mut conn, child).await?;
     }
     end_transits(&mut conn, plan, shard).await?;
-    let (mut renames, mut back) = (Vec::new(), Vec::new());
+    let mut renames = Vec::new();
+    let mut back = Vec::new();
     for table in &plan.tables {
         let there = ExistingNames {
             own: exists(&mut conn, &table.name).await?,

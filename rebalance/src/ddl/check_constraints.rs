@@ -72,7 +72,8 @@ pub(crate) async fn find_name_conflicts(
     servers: &Servers,
     plan: &CopyPlan,
 ) -> Result<Vec<String>, ReshardError> {
-    let (mut found, mut seen) = (Vec::new(), Vec::<(_, String, String)>::new());
+    let mut found = Vec::new();
+    let mut seen = Vec::<(_, String, String)>::new();
     for table in &plan.tables {
         let Some(model) = table.sources.first().or(table.holders.first()) else {
             continue;

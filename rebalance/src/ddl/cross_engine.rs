@@ -38,8 +38,10 @@ pub async fn translate(
         job: JobId(0),
         driver: 0,
     };
-    let (name, before) = (&table.name, &table.definition);
-    let (mut source, mut target) = (servers.connect(from).await?, servers.connect(to).await?);
+    let name = &table.name;
+    let before = &table.definition;
+    let mut source = servers.connect(from).await?;
+    let mut target = servers.connect(to).await?;
     let (create, default) = read_definition(&mut source, name).await?;
     if let Some(why) = schema_drift(&mut source, table).await? {
         return Ok(Err(vec![why]));
@@ -61,7 +63,8 @@ pub async fn translate(
     let unreadable = || ReshardError::new(format!("the definition of {name} could not be read"));
     let draft = draft.ok_or_else(unreadable)?;
     let mut trial = TrialTable::on(target).await?;
-    let (create, shard) = (draft.create(), trial.conn.shard.clone());
+    let create = draft.create();
+    let shard = trial.conn.shard.clone();
     let mut after = match trial.read_back(&create).await? {
         Ok(after) => after,
         Err((_, message)) => {
@@ -182,7 +185,8 @@ impl TrialTable {
         &mut self,
         draft: &TranslatedTable,
     ) -> Result<Vec<String>, ReshardError> {
-        let (mut columns, mut out) = (Vec::<&TranslatedItem>::new(), Vec::new());
+        let mut columns = Vec::<&TranslatedItem>::new();
+        let mut out = Vec::new();
         for item in draft.in_dependency_order() {
             let with_item = TranslatedTable::trial_table(columns.iter().copied().chain([item]));
             match self.read_back(&with_item).await? {
@@ -212,7 +216,8 @@ pub(crate) async fn find_obstacles(
         let name = &table.name;
         for shard in &table.targets {
             let mut conn = servers.connect(*shard).await?;
-            let (found, at) = (read::table(&mut conn, name).await?, &conn.shard);
+            let found = read::table(&mut conn, name).await?;
+            let at = &conn.shard;
             out.extend(found.map(|_| format!("{at} already has a table {name}: drop it there")));
         }
         if let Some((shard, known)) = table.sources.first().zip(catalog.tables.get(name)) {
@@ -228,7 +233,8 @@ async fn schema_drift(
     known: &Table,
 ) -> Result<Option<String>, ReshardError> {
     let name = &known.name;
-    let (found, at) = (read::table(conn, name).await?, &conn.shard);
+    let found = read::table(conn, name).await?;
+    let at = &conn.shard;
     let what = found.and_then(|f| difference(&f.definition, &known.definition, "the catalog"));
     Ok(what.map(|what| {
         format!(

@@ -43,7 +43,8 @@ pub(crate) async fn sync(
     let changes: Vec<_> = gone.chain(new).collect();
     if !changes.is_empty() {
         // The binlog reader recognizes the job's own statements by this database name.
-        let (table, changes) = (quoted(name), changes.join(", "));
+        let table = quoted(name);
+        let changes = changes.join(", ");
         let sql = format!("ALTER TABLE {table} {changes} /* {MOVE_DATABASE} */");
         match conn.run(&sql).await {
             Err(ShardError::Server { err, .. }) if err.code == CANT_DROP_KEY => {

@@ -16,7 +16,8 @@ async fn search<'a>(
     catalog: &'a Catalog,
     moves: &[TableMove],
 ) -> Result<(RoutineSync<'a>, Vec<String>), ReshardError> {
-    let (mut sync, mut obstacles) = (RoutineSync::new(&servers.shards, catalog), Vec::new());
+    let mut sync = RoutineSync::new(&servers.shards, catalog);
+    let mut obstacles = Vec::new();
     for moved in moves {
         let name = &moved.name;
         let placement = catalog.tables.get(name).map(|t| &t.placement);
@@ -27,7 +28,8 @@ async fn search<'a>(
             _ => Vec::new(),
         };
         for shard in shards {
-            let (conn, kind) = (sync.conn(shard).await?, TableDistribution::Replicated);
+            let conn = sync.conn(shard).await?;
+            let kind = TableDistribution::Replicated;
             let mut found = dependents(conn, name, kind, &SearchScope::Server).await?;
             if !matches!(placement, Some(Placement::Single(_))) {
                 found.retain(|object| object.routine_id().is_some());

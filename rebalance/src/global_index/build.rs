@@ -164,7 +164,8 @@ impl KeyScan<'_> {
                 Ok(None) | Err(_) => self.chunk_rows = self.chunk_rows.div_ceil(2),
             }
         }
-        let (table, shard) = (&self.key.rows.keys.table.name, &conn.shard);
+        let table = &self.key.rows.keys.table.name;
+        let shard = &conn.shard;
         let text = format!(
             "timed out waiting for a transaction that has locked rows of {table} on {shard}"
         );
@@ -173,7 +174,8 @@ impl KeyScan<'_> {
 
     /// Returns `None` if a row was moving between shards.
     async fn attempt(&mut self, conn: &mut ServerConn) -> Result<Option<usize>, IndexError> {
-        let (rows, low) = (&self.key.rows, self.low.as_ref());
+        let rows = &self.key.rows;
+        let low = self.low.as_ref();
         let rest = rows.range(low, Some(&self.last));
         let high = rows.chunk_end(conn, &rest, self.chunk_rows).await?;
         let high = high.unwrap_or_else(|| self.last.clone());
@@ -250,7 +252,8 @@ impl KeyScan<'_> {
         entries: &[RowEntry],
         overwrites_owners: bool,
     ) -> Result<u64, IndexError> {
-        let (keys, key) = (&self.key.rows.keys, &self.key.rows.key);
+        let keys = &self.key.rows.keys;
+        let key = &self.key.rows.key;
         let Some(index) = key.index() else {
             return Ok(0);
         };

@@ -110,7 +110,8 @@ impl IndexJobHandler {
             until,
         )
         .await?;
-        let (meta, directory) = (self.servers.meta.clone(), self.servers.shards.clone());
+        let meta = self.servers.meta.clone();
+        let directory = self.servers.shards.clone();
         let sources = Vec::from_iter(job.shards.iter().map(|(shard, _)| *shard));
         fence_deregistered_proxies(meta, directory, &sources).await?;
         let mut build = IndexBuild::new(&self.servers, &catalog, table_in(&catalog, name)?)?;

@@ -174,10 +174,8 @@ impl KeyAccess {
 
     async fn lock_all(&mut self, values: &[KeyTuple]) -> Result<Vec<Presence>, IndexError> {
         let homes = self.entry_shards(values).await?;
-        let (mut out, values) = (
-            vec![Presence::default(); values.len()],
-            Vec::from_iter(values),
-        );
+        let mut out = vec![Presence::default(); values.len()];
+        let values = Vec::from_iter(values);
         for shard in self.rows.shards() {
             let conn = self.conns.on(shard).await?;
             conn.run("BEGIN").await?;

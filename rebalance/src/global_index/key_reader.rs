@@ -42,7 +42,8 @@ impl KeyReader {
     pub(super) fn new(keys: Arc<GlobalKeys>, key: TrackedKey) -> Result<Self, IndexError> {
         let columns = Vec::from_iter(key.columns.iter().map(|at| &keys.columns[*at].column));
         let order = PrimaryKey::of_columns(&columns).map_err(|why| {
-            let (key, table) = (&key.name, &keys.table.name);
+            let key = &key.name;
+            let table = &keys.table.name;
             IndexError::Unindexable(format!(
                 "cannot read the key {key} of {table} in order: {why}"
             ))
@@ -67,7 +68,8 @@ impl KeyReader {
             ..self.key.clone()
         };
         let mut owner = self.keys.columns[0].clone();
-        (owner.column.name, owner.class) = (OWNER_COLUMN.to_string(), ValueClass::Bytes);
+        owner.column.name = OWNER_COLUMN.to_string();
+        owner.class = ValueClass::Bytes;
         columns.push(owner);
         let keys = GlobalKeys {
             table: index.clone(),
@@ -97,7 +99,8 @@ impl KeyReader {
     }
 
     fn source(&self) -> String {
-        let (table, index) = (self.keys.table.name.quoted(), quote_name(&self.key.name));
+        let table = self.keys.table.name.quoted();
+        let index = quote_name(&self.key.name);
         format!("{table} FORCE INDEX ({index})")
     }
 
@@ -124,7 +127,8 @@ impl KeyReader {
         range: &str,
         rows: u32,
     ) -> Result<Option<Bound>, ShardError> {
-        let (source, order) = (self.source(), self.order.order());
+        let source = self.source();
+        let order = self.order.order();
         let rest = format!(
             "{source} WHERE {range} ORDER BY {order} LIMIT {}, 1",
             rows - 1
@@ -165,7 +169,8 @@ impl KeyReader {
             )
             .await?;
         }
-        let (table, images) = (self.source(), before_images(name));
+        let table = self.source();
+        let images = before_images(name);
         conn.run("BEGIN").await?;
         let last = self.bound(conn, &above(&table, &None)).await?;
         let last = or_no_undo_log(self.bound(conn, &above(&images, &last)).await)?.or(last);

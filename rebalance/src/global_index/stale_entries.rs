@@ -61,7 +61,8 @@ pub(super) async fn remove(
     let mut scan = EntryScan::new(key);
     while let Some((shard, values)) = scan.next(key).await? {
         for some in values.chunks(BATCH_VALUES) {
-            let (keys, some) = (&key.rows.keys, Vec::from_iter(some));
+            let keys = &key.rows.keys;
+            let some = Vec::from_iter(some);
             let delete = keys.delete_entries((&key.rows.key, &*index), &some);
             let conn = key.conns.on(shard).await?;
             conn.run("BEGIN").await?;

@@ -45,7 +45,8 @@ async fn clean_up_on(
     reshard: &Reshard,
     shard: ShardId,
 ) -> Result<(), ReshardError> {
-    let (job, mut conn) = (servers.job, servers.open(shard, Role::Prepare).await?);
+    let job = servers.job;
+    let mut conn = servers.open(shard, Role::Prepare).await?;
     // Rename pending tables first, so that a serving table is not dropped.
     external_rename::rename_on((servers, catalog), reshard, (shard, &mut conn)).await?;
     let moved = reshard.spec.tables.iter();

@@ -115,8 +115,10 @@ impl BufferedTables for ShardRemoval<'_> {
         let Stage::Drain(epoch) = stage else {
             return Ok(());
         };
-        let (cx, asked) = (self.cx, &self.job.spec);
-        let (with, catalog) = ((&cx.servers, &cx.peers), cx.meta.watch().borrow().clone());
+        let cx = self.cx;
+        let asked = &self.job.spec;
+        let with = (&cx.servers, &cx.peers);
+        let catalog = cx.meta.watch().borrow().clone();
         let tables: Vec<_> = asked.tables.iter().map(|t| t.name.clone()).collect();
         wait_for_epoch(with, tables.clone(), epoch, until).await?;
         let ended_by = until.min(Instant::now() + self.transactions_wait);
@@ -189,7 +191,8 @@ async fn unresolved_transaction(
     let old = |w: &&in_doubt::InDoubtBranch| in_doubt::age(w.xid.gid) >= age;
     let mut branches = found.branches.iter().filter(old);
     let needs = branches.find(|w| [w.xid.shard, w.xid.gid.coordinator()].contains(&shard))?;
-    let (gid, shard) = (needs.xid.gid, servers.name(shard));
+    let gid = needs.xid.gid;
+    let shard = servers.name(shard);
     Some(format!(
         "the unresolved transaction {gid} still needs {shard}"
     ))

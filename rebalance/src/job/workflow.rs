@@ -108,13 +108,16 @@ impl<'c> Workflow<'c> {
         let shared = SharedState::new(cx.servers.clone(), (checkpoint, primaries), tables.clone());
         shared.needs_repair.set(start.needs_repair);
         let shared = Rc::new(shared);
-        let (mut streams, mut all, mut tasks) =
-            (StreamStates::new(), BTreeMap::new(), JoinSet::new());
+        let mut streams = StreamStates::new();
+        let mut all = BTreeMap::new();
+        let mut tasks = JoinSet::new();
         for (source, from) in start.points {
             let changes = Rc::new(ChangeQueue::default());
             let conn = cx.servers.open(source, Role::Binlog(source)).await?;
             let stream = CopyStream::open(source, shared.clone(), changes.clone()).await?;
-            let (job, tables, queue) = (cx.job(), tables.clone(), changes.clone());
+            let job = cx.job();
+            let tables = tables.clone();
+            let queue = changes.clone();
             if conn.engine.has_binlog() {
                 let server_id = SERVER_ID + (job.0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
                 tasks.spawn_local(read_binlog((source, conn), server_id, from, tables, queue));
@@ -172,7 +175,8 @@ impl<'c> Workflow<'c> {
 
     /// Runs until the job changes phase in the catalog or is to end.
     pub(crate) async fn until_next_phase(&mut self) -> Result<(), ReshardError> {
-        let (mut attempts, mut compares_at) = (AttemptSchedule::new(), Instant::now());
+        let mut attempts = AttemptSchedule::new();
+        let mut compares_at = Instant::now();
         loop {
             self.check()?;
             let Some((_, reshard)) = self.cx.current() else {
@@ -186,7 +190,8 @@ impl<'c> Workflow<'c> {
                 self.tasks.shutdown().await;
                 return Ok(());
             }
-            let (limits, report) = (&reshard.spec.limits, &self.cx.report);
+            let limits = &reshard.spec.limits;
+            let report = &self.cx.report;
             match self.pass {
                 Some(_) => {
                     let streams = self.streams.len();
@@ -261,7 +266,8 @@ impl<'c> Workflow<'c> {
         if checked_at.is_some_and(|at| at.elapsed() < FENCING_INTERVAL) {
             return;
         }
-        let (now, affected) = (Instant::now(), self.plan.affected_shards());
+        let now = Instant::now();
+        let affected = self.plan.affected_shards();
         let before = match &self.fencing {
             Fencing::NotAll(_, before) => Some(before.clone()),
             _ => None,
@@ -290,7 +296,8 @@ impl<'c> Workflow<'c> {
             PassProgress::Partial(table, chunks) => self.cx.report.record_verified(table, chunks),
             PassProgress::Complete(mismatches) => {
                 self.mismatches = mismatches;
-                (self.pass, self.permit) = (None, None);
+                self.pass = None;
+                self.permit = None;
                 // A row that the repair replaced may have displaced another one.
                 if !self.shared.needs_verification.get() {
                     self.shared.needs_repair.set(false);
@@ -349,7 +356,8 @@ impl<'c> Workflow<'c> {
         reshard: &Reshard,
         attempts: &mut AttemptSchedule,
     ) -> Result<bool, ReshardError> {
-        let (cx, shared) = (self.cx, self.shared.clone());
+        let cx = self.cx;
+        let shared = self.shared.clone();
         if let Some(obstacle) = self.obstacle(attempts).await? {
             cx.report.record_abort(&obstacle);
             return Ok(false);

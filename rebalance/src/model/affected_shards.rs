@@ -44,7 +44,8 @@ fn owners(sharding: &Sharding) -> Vec<Option<ShardId>> {
 }
 
 fn of_slots(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
-    let (before, after) = (owners(before), owners(after));
+    let before = owners(before);
+    let after = owners(after);
     let moved = before.iter().zip(&after).filter(|(b, a)| b != a);
     moved.flat_map(|(b, a)| [*b, *a]).flatten().collect()
 }
@@ -68,7 +69,8 @@ fn ranges(sharding: &Sharding) -> BTreeSet<(String, String, ShardId)> {
 }
 
 fn of_ranges(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
-    let (before, after) = (ranges(before), ranges(after));
+    let before = ranges(before);
+    let after = ranges(after);
     let moved = before.symmetric_difference(&after);
     moved.map(|(_, _, shard)| *shard).collect()
 }
@@ -76,7 +78,8 @@ fn of_ranges(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
 fn of_lists(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
     type Values = Vec<(Vec<BoundLiteral>, ShardId)>;
     let read = |s: &Sharding| -> (Values, Option<ShardId>) {
-        let (mut values, mut default) = (Vec::new(), None);
+        let mut values = Vec::new();
+        let mut default = None;
         for p in s.group.partitions() {
             match &p.bounds {
                 Bounds::Values(list) => values.extend(list.iter().map(|v| (v.clone(), p.shard))),
@@ -85,7 +88,8 @@ fn of_lists(before: &Sharding, after: &Sharding) -> BTreeSet<ShardId> {
         }
         (values, default)
     };
-    let ((old, old_default), (new, new_default)) = (read(before), read(after));
+    let (old, old_default) = read(before);
+    let (new, new_default) = read(after);
     let owner = |values: &Values, default: Option<ShardId>, v: &Vec<BoundLiteral>| {
         let found = values.iter().find(|(known, _)| known == v);
         found.map(|(_, shard)| *shard).or(default)
@@ -135,7 +139,8 @@ mod tests {
 
     fn of(before: &Placement, after: &Placement) -> Vec<u32> {
         let add = |catalog: Catalog, port: u16| {
-            let (name, host) = (format!("s{port}"), "db".to_string());
+            let name = format!("s{port}");
+            let host = "db".to_string();
             catalog
                 .apply(&catalog::Command::PutShard { name, host, port })
                 .unwrap()

@@ -33,7 +33,8 @@ impl Cascade {
         if rows.change == RowChange::Insert {
             return Ok(Some(Vec::new()));
         }
-        let (mut all, mut is_read) = (Vec::new(), true);
+        let mut all = Vec::new();
+        let mut is_read = true;
         rows.each(map, &self.references.logged_columns(), |values| {
             // No row references NULL.
             let is_null = values.contains(&FieldValue::Null);

@@ -21,7 +21,8 @@ pub(crate) struct CrossEngine {
 impl CrossEngine {
     pub(crate) fn of(moved: &TableMove, is_rollback: bool) -> Option<CrossEngine> {
         let translation = moved.translation.clone()?;
-        let (before, after) = (&translation.before, &translation.after);
+        let before = &translation.before;
+        let after = &translation.after;
         let differs = |name: &String| {
             let both = before.column(name).zip(after.column(name));
             both.is_none_or(|(b, a)| b.generated.is_some() || has_other_collation(b, a))

@@ -158,7 +158,8 @@ pub(crate) fn moving_table(
         let placement = catalog.placement_of(moved, after);
         placement.map_err(|e| of(e.to_string()))
     };
-    let (from, to) = (placement(is_rollback)?, placement(!is_rollback)?);
+    let from = placement(is_rollback)?;
+    let to = placement(!is_rollback)?;
     let cross_engine = CrossEngine::of(moved, is_rollback);
     let all = copied_on(catalog, moved, (&from, &to));
     let holders_now = holders(catalog, &from, &all);

@@ -443,7 +443,8 @@ mod tests {
     fn chunk_bounds_are_expanded() {
         let key = table(&[("a", "int", ""), ("b", "int unsigned", "")], &["a", "b"]);
         let key = PrimaryKey::of(&key).unwrap();
-        let (low, high) = (["1".to_string(), "2".into()], ["3".to_string(), "4".into()]);
+        let low = ["1".to_string(), "2".into()];
+        let high = ["3".to_string(), "4".into()];
         assert_eq!(
             key.between(Some(&low), Some(&high)),
             "(`a` > 1 OR `a` = 1 AND `b` > 2) AND (`a` < 3 OR `a` = 3 AND `b` <= 4)"

@@ -133,7 +133,8 @@ type Interval<B> = (Option<B>, B, (ShardId, ShardId));
 /// Returns the intervals that change shards; `None` if only one of the placements accepts some keys.
 fn changed_intervals<B: Ord + Clone>(from: &Uppers<B>, to: &Uppers<B>) -> Option<Vec<Interval<B>>> {
     let bounds: BTreeSet<&B> = from.iter().chain(to).map(|(upper, _)| upper).collect();
-    let (mut out, mut low) = (Vec::new(), None);
+    let mut out = Vec::new();
+    let mut low = None;
     for high in bounds {
         let owner = |all: &Uppers<B>| Some(all.get(all.partition_point(|p| p.0 < *high))?.1);
         let shards = (owner(from)?, owner(to)?);
@@ -228,7 +229,8 @@ fn range_terms(from: &Sharding, to: &Sharding) -> Option<Vec<Term>> {
 }
 
 fn list_terms(from: &Sharding, to: &Sharding) -> Option<Vec<Term>> {
-    let (mut listed, mut defaults) = (BTreeSet::new(), [None, None]);
+    let mut listed = BTreeSet::new();
+    let mut defaults = [None, None];
     for (sharding, default) in [from, to].into_iter().zip(&mut defaults) {
         for partition in sharding.group.partitions() {
             let Bounds::Values(values) = &partition.bounds else {
@@ -303,15 +305,12 @@ mod tests {
 
     #[test]
     fn a_rollback_selects_the_same_rows() {
-        let (before, after) = (
-            range(&[(9, 1), (20, 2)]),
-            range(&[(5, 1), (6, 3), (9, 1), (20, 2)]),
-        );
-        let (there, back) = (
-            RowFilter::of(&before, &after),
-            RowFilter::of(&after, &before),
-        );
-        let (there, back) = (there.unwrap(), back.unwrap());
+        let before = range(&[(9, 1), (20, 2)]);
+        let after = range(&[(5, 1), (6, 3), (9, 1), (20, 2)]);
+        let there = RowFilter::of(&before, &after);
+        let back = RowFilter::of(&after, &before);
+        let there = there.unwrap();
+        let back = back.unwrap();
         assert_eq!(there.moving, "((`k` >= 5 AND `k` < 6))");
         assert_eq!(
             (&there.sources[..], &there.targets[..]),

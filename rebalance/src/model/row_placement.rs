@@ -59,7 +59,9 @@ impl RowPlacer {
             Ok(key) => key,
             Err(_) if self.0.has_misses() => return Ok(Destination::Unknown),
             Err(e) => {
-                let (name, value, why) = (&table.name, e.value, e.why);
+                let name = &table.name;
+                let value = e.value;
+                let why = e.why;
                 return Err(ReshardError::new(format!(
                     "{name}: cannot place the row with the key {value}: {why}"
                 )));

@@ -76,7 +76,8 @@ fn spread_slots(parts: &[HashPartition], shards: &[ShardId]) -> Vec<HashPartitio
         if let Some(n) = has.get_mut(owner) {
             *n -= 1;
         }
-        (*owner, *left) = (*to, *left - 1);
+        *owner = *to;
+        *left = *left - 1;
         if *left == 0 {
             lacking.pop();
         }
@@ -152,7 +153,8 @@ mod tests {
         let Function::Hash(parts) = function else {
             panic!("{function:?}");
         };
-        let (mut from, mut out) = (0, BTreeMap::new());
+        let mut from = 0;
+        let mut out = BTreeMap::new();
         for p in parts {
             *out.entry(p.shard.0).or_default() += usize::from(p.upper_slot - from);
             from = p.upper_slot;

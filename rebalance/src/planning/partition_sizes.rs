@@ -69,7 +69,8 @@ async fn on_shard(
 ) -> Result<Vec<u64>, ReshardError> {
     let bytes = table_size(conn, &table.name).await?.map_or(0, |s| s.bytes);
     let key: Vec<_> = sharding.key.iter().map(|c| quote_name(&c.name)).collect();
-    let (key, name) = (key.join(", "), quoted(&table.name));
+    let key = key.join(", ");
+    let name = quoted(&table.name);
     let sql = format!("SELECT {key} FROM {name} ORDER BY RAND() LIMIT {SAMPLE_ROWS}");
     let mut rows = RowStream::select(conn, &sql).await?;
     let sample = rows.read_all(conn).await?;

@@ -52,7 +52,8 @@ pub struct RebuildRequest<'a> {
 
 /// Plans the job. The error says why the table cannot be rebuilt online.
 pub fn plan_rebuild(catalog: &Catalog, request: RebuildRequest<'_>) -> Result<NewReshard, String> {
-    let (table, after) = (request.table, request.altered.definition.clone());
+    let table = request.table;
+    let after = request.altered.definition.clone();
     let names = request.columns.iter().map(|(old, new)| (old, new));
     let change = DefinitionChange::new((&table.definition, &after), names);
     check_columns(&change)?;
@@ -270,7 +271,8 @@ fn connected_tables(catalog: &Catalog, name: &TableName) -> Vec<TableMove> {
         keys.map(|key| (&t.name, key))
     });
     let keys: Vec<(&TableName, &ForeignKey)> = keys.collect();
-    let (mut copied, mut queue) = (BTreeSet::from([name]), vec![name]);
+    let mut copied = BTreeSet::from([name]);
+    let mut queue = vec![name];
     while let Some(next) = queue.pop() {
         for (child, key) in &keys {
             let children = (key.table == *next).then_some(*child);

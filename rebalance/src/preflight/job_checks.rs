@@ -232,7 +232,8 @@ async fn unknown_views(
         )
         .await?;
         for view in found.iter().filter(|object| !is_known(object)) {
-            let (name, shard) = (&moved.name, &conn.shard);
+            let name = &moved.name;
+            let shard = &conn.shard;
             out.push(format!(
                 "the {view} on {shard} reads {name} but is not in the catalog: drop it, and create it again \
                  through the proxy"
@@ -247,11 +248,14 @@ async fn estimate(
     table: &MovingTable,
     obstacles: &mut Vec<String>,
 ) -> Result<TableEstimate, ReshardError> {
-    let (name, mut rows, mut bytes) = (&table.name, 0, 0);
+    let name = &table.name;
+    let mut rows = 0;
+    let mut bytes = 0;
     for source in &table.sources {
         let mut conn = servers.connect(*source).await?;
         if let Some(size) = table_size(&mut conn, name).await? {
-            (rows, bytes) = (rows + size.rows, bytes + size.bytes);
+            rows = rows + size.rows;
+            bytes = bytes + size.bytes;
             let engine = size.engine;
             if !engine.eq_ignore_ascii_case("innodb") {
                 obstacles.push(format!(
@@ -348,7 +352,8 @@ fn has_empty_member(data_type: &str) -> bool {
     let mut rest = list.or(data_type.strip_prefix("set(")).unwrap_or_default();
     while let Some(text) = rest.strip_prefix('\'') {
         // A doubled quote inside a string is an escaped quote.
-        let (mut end, bytes) = (0, text.as_bytes());
+        let mut end = 0;
+        let bytes = text.as_bytes();
         while let Some(b) = bytes.get(end) {
             match (b, bytes.get(end + 1)) {
                 (b'\'', Some(b'\'')) => end += 2,
@@ -371,7 +376,9 @@ fn check_definition(
     table: &Table,
     moved: &TableMove,
 ) -> Vec<String> {
-    let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
+    let name = &table.name;
+    let d = &table.definition;
+    let mut out = Vec::new();
     let placed = catalog.placement_of(moved, true);
     let is_left_alone = |p| affected_shards(&table.placement, p, catalog).is_empty();
     if table.is_view() || moved.rebuild.is_none() && placed.as_ref().is_ok_and(is_left_alone) {
@@ -397,13 +404,16 @@ fn check_definition(
 
 /// Returns the reasons why no job can move a table, as far as its definition shows them.
 pub fn definition_obstacles(table: &Table) -> Vec<String> {
-    let (name, d) = (&table.name, &table.definition);
+    let name = &table.name;
+    let d = &table.definition;
     let key = PrimaryKey::of(d).err().map(|why| format!("{name}: {why}"));
     key.into_iter().chain(column_obstacles(table)).collect()
 }
 
 fn column_obstacles(table: &Table) -> Vec<String> {
-    let (name, d, mut out) = (&table.name, &table.definition, Vec::new());
+    let name = &table.name;
+    let d = &table.definition;
+    let mut out = Vec::new();
     let lossy = |c: &&catalog::definition::Column| {
         let charset = c.collation.split('_').next().unwrap_or_default();
         LOSSY_CHARSETS.contains(&charset)

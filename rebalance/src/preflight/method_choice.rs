@@ -66,7 +66,8 @@ pub async fn choose_method_and_check(
     let note = match choice {
         Choice::RowMove(estimates, size) => {
             report.estimates = estimates;
-            let (rows, pause_ms) = (size.rows, size.pause_ms());
+            let rows = size.rows;
+            let pause_ms = size.pause_ms();
             format!("method: row move of {rows} rows; expected pause about {pause_ms} ms")
         }
         Choice::TableSwap(why) => {
@@ -114,7 +115,8 @@ async fn choose(
     {
         return Ok(Choice::TableSwap("a PostgreSQL shard is involved".into()));
     }
-    let (mut estimates, mut total) = (Vec::new(), MoveSize::default());
+    let mut estimates = Vec::new();
+    let mut total = MoveSize::default();
     for table in &plan.tables {
         let mut sizes = Vec::new();
         for shard in table.sources.iter().chain(&table.targets) {
@@ -204,10 +206,13 @@ async fn may_move_undecided_keys(
         return Ok(false);
     };
     let key: Vec<_> = to.key.iter().map(|c| quote_name(&c.name)).collect();
-    let (key, name, limit) = (key.join(", "), quoted(&table.name), UNDECIDED_KEYS_MAX + 1);
+    let key = key.join(", ");
+    let name = quoted(&table.name);
+    let limit = UNDECIDED_KEYS_MAX + 1;
     let sql = format!("SELECT DISTINCT {key} FROM {name} WHERE {undecided} LIMIT {limit}");
     let mut rows = RowStream::select(conn, &sql).await?;
-    let (mut keys, placer) = (Vec::new(), RowPlacer::default());
+    let mut keys = Vec::new();
+    let placer = RowPlacer::default();
     while rows.next_row(conn).await? {
         // This collects the strings whose collation weights must be fetched.
         placer.partition(to, (rows.columns(), rows.row()))?;

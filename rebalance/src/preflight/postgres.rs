@@ -17,7 +17,8 @@ pub(super) async fn obstacles(
     table: &MovingTable,
 ) -> Result<Vec<String>, ReshardError> {
     let is_adapted = |shards: &[ShardId]| shards.iter().any(|shard| !catalog.is_native(*shard));
-    let (name, mut out) = (&table.name, Vec::new());
+    let name = &table.name;
+    let mut out = Vec::new();
     let Some(first) = table
         .sources
         .first()

@@ -244,7 +244,8 @@ impl Servers {
 }
 
 fn still_connected(job: JobId, conn: &ServerConn) -> ReshardError {
-    let (job, shard) = (job.0, &conn.shard);
+    let job = job.0;
+    let shard = &conn.shard;
     ReshardError::new(format!(
         "another connection is still working on resharding job {job} on {shard}"
     ))

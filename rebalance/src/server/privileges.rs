@@ -30,7 +30,8 @@ fn name(text: &str) -> Option<(Option<String>, &str)> {
     if let Some(rest) = text.strip_prefix('*') {
         return Some((None, rest));
     }
-    let (mut rest, mut out) = (text.strip_prefix('`')?, String::new());
+    let mut rest = text.strip_prefix('`')?;
+    let mut out = String::new();
     loop {
         let (part, behind) = rest.split_once('`')?;
         out.push_str(part);

@@ -63,7 +63,8 @@ impl Replicas {
         for replica in &mut self.known.get_mut(&shard)?.replicas {
             let lag = replica.lag_s().await;
             if let Some(lag) = lag.filter(|b| *b > u64::from(max_s)) {
-                let (host, port) = (&replica.login.host, replica.login.port);
+                let host = &replica.login.host;
+                let port = replica.login.port;
                 return Some((format!("{host}:{port}"), lag));
             }
         }
@@ -137,7 +138,8 @@ impl Replica {
             Err(error) => {
                 let replica = &self.login;
                 tracing::debug!(?replica, %error, "could not read replication lag");
-                (self.conn, self.is_unreachable) = (None, true);
+                self.conn = None;
+                self.is_unreachable = true;
                 None
             }
         }

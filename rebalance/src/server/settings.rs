@@ -47,7 +47,8 @@ pub(crate) async fn check_variables(conn: &mut ServerConn) -> Result<Vec<String>
     let mut out = Vec::new();
     for (name, good, why) in REQUIRED {
         if let Some(value) = value(conn, name).await?.filter(|v| v != good) {
-            let (shard, good) = (&conn.shard, if good.is_empty() { "''" } else { good });
+            let shard = &conn.shard;
+            let good = if good.is_empty() { "''" } else { good };
             out.push(format!(
                 "{name} is {value} on {shard}: {why}, so set it to {good}"
             ));

@@ -43,7 +43,8 @@ pub(crate) async fn try_lock(
         conn.run(&format!("{lock}{no_wait}")).await?;
         return Ok(());
     }
-    let (login, thread) = (servers.login(shard)?, conn.thread_id);
+    let login = servers.login(shard)?;
+    let thread = conn.thread_id;
     let locked = {
         let mut locking = pin!(conn.run(lock));
         if let Ok(locked) = tokio::time::timeout(QUEUED_MAX, &mut locking).await {

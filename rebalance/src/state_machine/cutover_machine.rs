@@ -123,7 +123,8 @@ pub struct CutoverMachine {
 impl CutoverMachine {
     /// Starts an attempt for a job whose shadow tables are complete.
     pub fn begin(id: JobId, job: &Reshard) -> (CutoverMachine, Task) {
-        let (step, epoch) = (ReshardStep::StartBuffering, None);
+        let step = ReshardStep::StartBuffering;
+        let epoch = None;
         let task = Task::Propose { step, epoch };
         (Self::of(id, job, State::Buffering), task)
     }
@@ -229,15 +230,18 @@ impl CutoverMachine {
             );
         }
         self.state = State::Committing { tries: tries + 1 };
-        let (step, epoch) = (ReshardStep::Cutover { at_ms }, Some(epoch));
+        let step = ReshardStep::Cutover { at_ms };
+        let epoch = Some(epoch);
         Task::Propose { step, epoch }
     }
 
     /// Proposes a no-op that advances the epoch, so that a commit still in flight becomes stale.
     fn resolve(&mut self) -> Task {
         self.state = State::Resolving;
-        let (by, instead_of) = (self.driver, self.driver);
-        let (step, epoch) = (ReshardStep::TakeOver { by, instead_of }, None);
+        let by = self.driver;
+        let instead_of = self.driver;
+        let step = ReshardStep::TakeOver { by, instead_of };
+        let epoch = None;
         Task::Propose { step, epoch }
     }
 
@@ -256,7 +260,8 @@ impl CutoverMachine {
         }
         let tries = tries + 1;
         self.state = State::Releasing { why, tries };
-        let (step, epoch) = (self.release_step.clone(), Some(epoch));
+        let step = self.release_step.clone();
+        let epoch = Some(epoch);
         Task::Propose { step, epoch }
     }
 }

@@ -49,21 +49,25 @@ impl World {
             Task::End(_) => return Ok(()),
         };
         if let Some(reply) = reply {
-            let (catalog, now_ms) = (&self.proxies[n].catalog, self.service.now_ms);
-            (attempt.task, attempt.done) = (attempt.machine.next(reply, catalog, now_ms), 0);
+            let catalog = &self.proxies[n].catalog;
+            let now_ms = self.service.now_ms;
+            attempt.task = attempt.machine.next(reply, catalog, now_ms);
+            attempt.done = 0;
         }
         self.proxies[n].attempt = Some(attempt);
         Ok(())
     }
 
     fn start_action(&mut self, n: usize) -> Result<(), String> {
-        let (me, id) = (self.proxies[n].incarnation, self.service.id);
+        let me = self.proxies[n].incarnation;
+        let id = self.service.id;
         let catalog = self.proxies[n].catalog.clone();
         let Some(job) = catalog.reshards.get(&id) else {
             return Ok(());
         };
         if job.driver != me {
-            let (by, instead_of) = (me, job.driver);
+            let by = me;
+            let instead_of = job.driver;
             let lives = |p: &Proxy| p.is_registered && p.incarnation == instead_of;
             if !self.proxies.iter().any(lives) {
                 self.propose(n, ReshardStep::TakeOver { by, instead_of }, None)?;
@@ -71,7 +75,8 @@ impl World {
             return Ok(());
         }
         // Every new shard connection first checks with the metadata service that this proxy is the driver.
-        let (may_connect, serves_new) = (self.service.is_driver(me), job.phase.is_cut_over());
+        let may_connect = self.service.is_driver(me);
+        let serves_new = job.phase.is_cut_over();
         let mut conns = [0; SHARDS];
         let (machine, task) = match JobAction::of(job, self.service.now_ms) {
             JobAction::End => {
@@ -150,7 +155,8 @@ impl World {
 
     /// Runs part of a stage; `None` if there is more to do or to wait for.
     fn run(&mut self, stage: Stage, attempt: &mut Attempt) -> Option<Reply> {
-        let (shard, serves_new) = (attempt.done, attempt.serves_new);
+        let shard = attempt.done;
+        let serves_new = attempt.serves_new;
         let pairs: &[_] = match (stage, self.bug) {
             (Stage::Drain(_), Some(Bug::NoDrain))
             | (Stage::Fence, Some(Bug::NoFence))
@@ -189,7 +195,8 @@ impl World {
 
     /// Reverts the renames: on each shard a new connection, then a RENAME.
     fn revert(&mut self, n: usize, attempt: &mut Attempt) -> Option<Reply> {
-        let (shard, serves_new) = (attempt.done / 2, attempt.serves_new);
+        let shard = attempt.done / 2;
+        let serves_new = attempt.serves_new;
         if attempt.done.is_multiple_of(2) {
             if !self.service.is_driver(self.proxies[n].incarnation) {
                 return Some(reply(false));

@@ -37,7 +37,8 @@ impl Service {
     pub(crate) fn new(limits: ReshardLimits) -> Self {
         let mut catalog = Catalog::default();
         for port in 1..=2 {
-            let (name, host) = (format!("s{port}"), "h".to_string());
+            let name = format!("s{port}");
+            let host = "h".to_string();
             let put = Command::PutShard { name, host, port };
             catalog = catalog.apply(&put).unwrap();
         }
@@ -90,12 +91,15 @@ impl Service {
     /// Applies a proposal and returns the reply. The outer error reports an admin command that was
     /// acknowledged but not obeyed.
     pub(crate) fn apply(&mut self, p: &Proposal) -> Result<Result<(), MetaError>, String> {
-        let (catalog, before) = (self.newest(), self.job());
+        let catalog = self.newest();
+        let before = self.job();
         let now = catalog.epoch;
         if let Some(expected) = p.epoch.filter(|e| *e != now) {
             return Ok(Err(Rejected::Epoch { expected, now }.into()));
         }
-        let (job, driver, step) = (self.id, p.driver, p.step.clone());
+        let job = self.id;
+        let driver = p.driver;
+        let step = p.step.clone();
         match catalog.apply(&Command::Reshard { job, driver, step }) {
             Ok(next) => self.catalogs.push(Arc::new(next)),
             Err(why) => return Ok(Err(why.into())),

@@ -50,7 +50,8 @@ pub(crate) struct Shards {
 impl Shards {
     pub(crate) fn new(rng: &mut Rng) -> Self {
         let mut layout = || {
-            let (first, count) = (rng.below(SHARDS), 1 + rng.below(SHARDS));
+            let first = rng.below(SHARDS);
+            let count = 1 + rng.below(SHARDS);
             std::array::from_fn(|_| (first + rng.below(count)) % SHARDS)
         };
         let mut shards = Self {
@@ -127,7 +128,8 @@ impl Shards {
     /// missing.
     pub(crate) fn catch_up(&mut self, serves_new: bool) -> Option<()> {
         for key in 0..KEYS {
-            let (from, to) = (self.place(key, serves_new), self.place(key, !serves_new));
+            let from = self.place(key, serves_new);
+            let to = self.place(key, !serves_new);
             let value = *self.copies[from]
                 .get(&Slot::of(CutoverName::Away, serves_new))?
                 .get(&key)?;

@@ -86,7 +86,8 @@ impl World {
 
     /// Submits an admin command; the catalog refuses one that the phase does not allow.
     pub(crate) fn admin_command(&mut self, step: ReshardStep) -> Result<(), String> {
-        let (driver, epoch) = (0, None);
+        let driver = 0;
+        let epoch = None;
         self.service
             .apply(&Proposal {
                 driver,
@@ -171,7 +172,8 @@ impl World {
 
     /// Delivers a later catalog, not necessarily the latest.
     fn receive_catalog(&mut self, n: usize) {
-        let (all, proxy) = (&self.service.catalogs, &mut self.proxies[n]);
+        let all = &self.service.catalogs;
+        let proxy = &mut self.proxies[n];
         let later = &all[all.partition_point(|c| c.epoch <= proxy.catalog.epoch)..];
         if !later.is_empty() {
             proxy.catalog = later[self.rng.below(later.len())].clone();
@@ -182,7 +184,8 @@ impl World {
     fn step_statement(&mut self, n: usize) -> Result<(), String> {
         let proxy = &mut self.proxies[n];
         let Some(statement) = proxy.statement.take() else {
-            let (catalog, key) = (&proxy.catalog, self.rng.below(KEYS));
+            let catalog = &proxy.catalog;
+            let key = self.rng.below(KEYS);
             let is_held = catalog
                 .reshards
                 .values()
@@ -199,7 +202,10 @@ impl World {
         }
         let last = &mut self.acknowledged[statement.key];
         match self.shards.row(statement.shard, statement.key) {
-            Some(value) if value == last => (*value, *last) = (*last + 1, *last + 1),
+            Some(value) if value == last => {
+                *value = *last + 1;
+                *last = *last + 1;
+            }
             found => return Err(format!("{statement:?} finds {found:?} instead of {last}")),
         }
         Ok(())

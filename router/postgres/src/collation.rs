@@ -151,7 +151,8 @@ impl PgCollation {
         if width == 0 || weights.len() != count * width {
             return None;
         }
-        let (mut from, mut to) = (String::new(), String::new());
+        let mut from = String::new();
+        let mut to = String::new();
         for (c, weight) in repertoire.chars().zip(weights.chunks(width)) {
             let weight = char::from_u32(weight.iter().fold(0, |n, b| n << 8 | u32::from(*b)))?;
             if c.is_ascii() && weight != c.to_ascii_uppercase() {

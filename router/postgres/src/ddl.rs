@@ -97,10 +97,8 @@ pub fn create_table(table: &PgTable) -> String {
             if c.is_nullable { "" } else { " NOT NULL" }
         )
     });
-    let (schema, name) = (
-        create_schema(&table.name.database),
-        quote_table(&table.name),
-    );
+    let schema = create_schema(&table.name.database);
+    let name = quote_table(&table.name);
     format!(
         "{schema} CREATE TABLE {name} ({}); GRANT SELECT, INSERT, UPDATE, DELETE ON {name} TO \
          shardwright_rows;",

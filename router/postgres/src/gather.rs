@@ -100,7 +100,8 @@ fn possible_tables(execution: &Invocation<'_>, tokens: Range<usize>) -> Vec<Tabl
 
 /// Returns every table that the statement may name.
 pub fn mentions(execution: &Invocation<'_>, statement: &SyntaxTree) -> Vec<Mention> {
-    let (mut certain, mut possible) = (Vec::new(), Vec::new());
+    let mut certain = Vec::new();
+    let mut possible = Vec::new();
     if let SyntaxTree::Insert(insert) = statement {
         certain.extend(qualified(execution, &insert.table));
     }
@@ -185,7 +186,9 @@ impl Translator<'_> {
         block: &'b Select,
         own: usize,
     ) -> (Scope, Vec<String>, Vec<(&'b Expr, bool)>) {
-        let (mut scope, mut others, mut conjuncts) = (Scope::default(), Vec::new(), Vec::new());
+        let mut scope = Scope::default();
+        let mut others = Vec::new();
+        let mut conjuncts = Vec::new();
         for (n, source) in block
             .sources
             .iter()
@@ -320,7 +323,8 @@ impl Translator<'_> {
         table: &Rc<PgTable>,
         pushdown: Pushdown,
     ) -> Vec<Need> {
-        let (execution, mut needs) = (self.execution, Vec::new());
+        let execution = self.execution;
+        let mut needs = Vec::new();
         if matches!(statement, SyntaxTree::Insert(insert) if self.names(&insert.table, table)) {
             needs.push(Need {
                 condition: "false".to_string(),
@@ -365,7 +369,9 @@ pub fn plan(
     pushdown: Pushdown,
 ) -> Result<PgGather, Obstacle> {
     let mut t = Translator::new(execution, tables, true);
-    let (mut reads, mut copied, mut locks) = (Vec::new(), Vec::new(), Vec::new());
+    let mut reads = Vec::new();
+    let mut copied = Vec::new();
+    let mut locks = Vec::new();
     for (n, table) in tables.iter().enumerate() {
         let needs = t.needs(statement, table, pushdown);
         let is_target = needs.iter().any(|need| need.is_target);
@@ -397,7 +403,8 @@ pub fn plan(
                 .map(|need| need.condition.as_str())
                 .chain(["false"]),
         );
-        let (name, version) = (quote_table(&table.name), table.version_check());
+        let name = quote_table(&table.name);
+        let version = table.version_check();
         let rows = format!(
             "FROM {name} r WHERE {version} AND ({}){order}",
             conditions.join(" OR ")

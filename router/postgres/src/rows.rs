@@ -72,7 +72,9 @@ fn put_binary_time(out: &mut Vec<u8>, value: &str) -> Option<()> {
         .trim_start_matches('-')
         .split(':')
         .map(|part| part.parse::<u32>().ok());
-    let (hours, minutes, seconds) = (parts.next()??, parts.next()??, parts.next()??);
+    let hours = parts.next()??;
+    let minutes = parts.next()??;
+    let seconds = parts.next()??;
     out.extend([12, value.starts_with('-').into()]);
     out.extend((hours / 24).to_le_bytes());
     out.extend([hours % 24, minutes, seconds].map(|part| part as u8));

@@ -88,7 +88,8 @@ impl PgForeignKey {
         let columns = c.eat_all(&["FOREIGN", "KEY"]).then(|| c.name_list())??;
         let parent = c.eat("REFERENCES").then(|| c.object_name())??;
         let parent = TableName::new(parent.database.as_deref().unwrap_or(database), parent.name);
-        let (referenced, mut actions) = (c.name_list()?, ["RESTRICT"; 2]);
+        let referenced = c.name_list()?;
+        let mut actions = ["RESTRICT"; 2];
         while c.eat("ON") {
             let event = usize::from(c.eat_one(&["DELETE", "UPDATE"])? == "UPDATE");
             if c.eat("CASCADE") {
@@ -139,7 +140,8 @@ impl PgTable {
         options.skip_group().ok_or_else(unreadable)?;
         let end = options.end_of_last() - 1;
         let mut table = Self::with_options(name, options, create)?;
-        let (mut start, mut depth) = (c.position() + 1, 0);
+        let mut start = c.position() + 1;
+        let mut depth = 0;
         for token in c.rest().iter().take_while(|t| t.range().start <= end) {
             match token.kind {
                 TokenKind::Op(Op::LParen) => depth += 1,
@@ -157,7 +159,9 @@ impl PgTable {
 
     fn with_options(name: &TableName, mut c: Cursor<'_>, create: &str) -> Result<Self, Obstacle> {
         let mut options = create[c.end_of_last()..].to_string();
-        let (mut charset, mut collation, mut next_id) = (String::new(), None, 0);
+        let mut charset = String::new();
+        let mut collation = None;
+        let mut next_id = 0;
         while let Some(token) = c.next() {
             let word = String::from_utf8_lossy(c.bytes(token)).to_ascii_uppercase();
             let value = c.eat_op(Op::Eq).then(|| c.next()).flatten();

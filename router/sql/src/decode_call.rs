@@ -69,7 +69,8 @@ fn argument(c: &mut Cursor<'_>, param: &mut u16) -> Option<ConstantArgument> {
     if let Some(word) = c.eat_one(&["TRUE", "FALSE"]) {
         return Some(ConstantArgument::Boolean(word == "TRUE"));
     }
-    let (index, token) = (c.index as u32, c.next()?);
+    let index = c.index as u32;
+    let token = c.next()?;
     if token.kind == TokenKind::Param {
         let n = *param;
         *param = n.checked_add(1)?;

@@ -53,7 +53,8 @@ fn is_harmless(name: &str) -> bool {
 /// Splits a hint comment into words, quoted strings and punctuation.
 fn hint_tokens(comment: &[u8]) -> Vec<Range<usize>> {
     let is_word_byte = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'$' | 0x80..);
-    let (mut out, mut at) = (Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut at = 0;
     while let Some((first, rest)) = comment.get(at..).and_then(<[u8]>::split_first) {
         let more = match first {
             b'\'' | b'"' | b'`' => rest.iter().position(|b| b == first).map_or(0, |n| n + 1),
@@ -73,7 +74,8 @@ fn hint_tokens(comment: &[u8]) -> Vec<Range<usize>> {
 pub fn set_vars(comment: &[u8]) -> Vec<SetVar> {
     let hint_tokens = hint_tokens(comment);
     let text = |n: usize| hint_tokens.get(n).map_or(&[][..], |p| &comment[p.clone()]);
-    let (mut out, mut n) = (Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut n = 0;
     while n < hint_tokens.len() {
         if text(n).eq_ignore_ascii_case(b"SET_VAR") && text(n + 1) == b"(" {
             let name = String::from_utf8_lossy(text(n + 2)).to_ascii_lowercase();
@@ -125,7 +127,8 @@ mod tests {
     use super::*;
 
     fn read(comment: &str) -> (Vec<String>, String) {
-        let (hints, mut rest) = (set_vars(comment.as_bytes()), comment.as_bytes().to_vec());
+        let hints = set_vars(comment.as_bytes());
+        let mut rest = comment.as_bytes().to_vec();
         blank_out(&mut rest, &hints);
         let names = hints.into_iter().map(|h| h.variable).collect();
         (names, String::from_utf8(rest).unwrap().replace(' ', ""))

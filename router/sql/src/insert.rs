@@ -324,7 +324,8 @@ fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec
 }
 
 fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
-    let (name, start) = (c.name()?, c.index as u32);
+    let name = c.name()?;
+    let start = c.index as u32;
     let columns = if c.is_op(Op::LParen) {
         Some((c.name_list()?, start..c.index as u32))
     } else {

@@ -31,7 +31,9 @@ fn types(column: &str, table: &str) -> String {
             number("__shardwright_value")
         )
     };
-    let (root, members, elements) = (number(column), list("$**.*"), list("$**[*]"));
+    let root = number(column);
+    let members = list("$**.*");
+    let elements = list("$**[*]");
     format!("CONCAT({root}, ';', {members}, ';', {elements})")
 }
 
@@ -109,9 +111,11 @@ fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str>
         .and_then(Tree::of)
         .ok_or(TYPE_MISMATCH)?;
     let mut lists = types.map(kinds);
-    let (mut sql, mut tables_cost) = (String::new(), 0);
+    let mut sql = String::new();
+    let mut tables_cost = 0;
     for (n, list) in tree.in_wildcard_order() {
-        let (kind, value) = (lists[list].next().flatten(), tree.text_of(n));
+        let kind = lists[list].next().flatten();
+        let value = tree.text_of(n);
         let kind = kind
             .filter(|k| k.matches_text(value))
             .ok_or(TYPE_MISMATCH)?;

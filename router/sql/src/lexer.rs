@@ -329,7 +329,8 @@ impl Lexer<'_, '_> {
     /// Scans x'41' or b'01', which ends at the first quote. If it contains a non-digit, the server rejects
     /// the statement whatever follows, but still runs earlier statements in the packet.
     fn digits_in_quotes(&mut self, kind: TokenKind, is_digit: fn(&u8) -> bool) {
-        let (start, first) = (self.pos, self.pos + 2);
+        let start = self.pos;
+        let first = self.pos + 2;
         let digits = self.text[first..].iter().take_while(|b| is_digit(b));
         let end = first + digits.count();
         let quote = usize::from(self.at(end) == b'\'');
@@ -500,7 +501,8 @@ impl Lexer<'_, '_> {
 
     /// Skips a version comment that is not executed. It may contain one level of plain comments.
     fn skip_nested(&mut self, start: usize) -> Result<(), LexError> {
-        let (mut i, mut inside) = (start + 2, false);
+        let mut i = start + 2;
+        let mut inside = false;
         loop {
             match (self.text.get(i), self.at(i + 1)) {
                 (None, _) => return Err(LexError::Comment(start)),
@@ -552,7 +554,8 @@ impl Lexer<'_, '_> {
     }
 
     fn operator(&mut self, b: u8) {
-        let (next, third) = (self.at(self.pos + 1), self.at(self.pos + 2));
+        let next = self.at(self.pos + 1);
+        let third = self.at(self.pos + 2);
         let (op, len) = match (b, next, third) {
             (b'<', b'=', b'>') => (Op::NullSafeEq, 3),
             (b'-', b'>', b'>') => (Op::LongArrow, 3),

@@ -259,7 +259,8 @@ mod tests {
 
     #[test]
     fn mixed_versions_agree_only_outside_their_range() {
-        let (old, new) = ("10.11.4-MariaDB", "11.4.2-MariaDB");
+        let old = "10.11.4-MariaDB";
+        let new = "11.4.2-MariaDB";
         let both = Flavor::from_version(new).and(Flavor::from_version(old));
         let run = [101_104, 101_105, 110_402, 110_403].map(|v| both.runs(v, true));
         assert_eq!(run, [Some(true), None, None, Some(false)]);

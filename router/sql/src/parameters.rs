@@ -114,7 +114,8 @@ pub fn substitute(
 /// True if the `?` at the cursor is only compared, stored or used as a row count, not computed with.
 fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
     let back = |n: usize| c.at(c.index.saturating_sub(n));
-    let (before, after) = (back(1), c.peek_at(1).map(|t| t.kind));
+    let before = back(1);
+    let after = c.peek_at(1).map(|t| t.kind);
     let compares = [
         Op::Eq,
         Op::Lt,

@@ -107,7 +107,8 @@ fn tree_bytes(text: &[u8], token: Token) -> usize {
 /// Converts the tokens to a sequence that sqlparser parses correctly, each with its source token's span.
 fn parser_tokens(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<TokenWithSpan> {
     let mut out = Vec::with_capacity(tokens.len() + 1);
-    let (commas, stars) = (joining_commas(text, tokens), target_stars(text, tokens));
+    let commas = joining_commas(text, tokens);
+    let stars = target_stars(text, tokens);
     // Prefix operators whose operand is still open, each with the index of the operand's last token.
     let mut open: Vec<(Prefix, usize)> = Vec::new();
     let params = Vec::from_iter((0..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param));
@@ -234,9 +235,12 @@ const OPERATOR_WORDS: [&str; 18] = [
 /// the AST recurses that deep. The first comparison in a list item or in an operand of AND, OR or CASE does
 /// not lengthen a chain.
 fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
-    let (mut operators, mut unions, mut deepest) = (0, 0, 0);
+    let mut operators = 0;
+    let mut unions = 0;
+    let mut deepest = 0;
     // Whether the current item has had its first comparison, and a stack of this flag for enclosing items.
-    let (mut is_chain, mut enclosing) = (false, Vec::new());
+    let mut is_chain = false;
+    let mut enclosing = Vec::new();
     let mut follows_value = false;
     for t in tokens {
         let is = |list: &[&str]| is_one_of(&text[t.range()], list);
@@ -248,10 +252,16 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
             TokenKind::Op(Op::RParen) => is_chain = enclosing.pop().unwrap_or(is_chain),
             TokenKind::Op(Op::Comma) => is_chain = false,
             TokenKind::Op(Op::Dot | Op::Semicolon) => {}
-            TokenKind::Op(Op::OrOr | Op::AndAnd) => (operators, is_chain) = (operators + 1, false),
+            TokenKind::Op(Op::OrOr | Op::AndAnd) => {
+                operators = operators + 1;
+                is_chain = false;
+            }
             TokenKind::Op(Op::Plus | Op::Minus | Op::Star | Op::Not) => operators += 1,
             TokenKind::Op(_) => operators += usize::from(std::mem::replace(&mut is_chain, true)),
-            TokenKind::Word if is(&["OR", "AND"]) => (operators, is_chain) = (operators + 1, false),
+            TokenKind::Word if is(&["OR", "AND"]) => {
+                operators = operators + 1;
+                is_chain = false;
+            }
             TokenKind::Word if is(&["NOT", "CASE", "OPERATOR"]) => operators += 1,
             // In other positions sqlparser may treat these as identifiers in the middle of a chain.
             TokenKind::Word if follows_value && is(&["WHEN", "THEN"]) => is_chain = false,

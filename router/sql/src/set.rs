@@ -79,7 +79,8 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
     if c.is_word("STATEMENT") && !c.is_op_at(1, Op::Eq) {
         return skip_head(&mut c).map(|()| Set::Statement(c.index));
     }
-    let (mut out, whole) = (Vec::new(), c);
+    let mut out = Vec::new();
+    let whole = c;
     loop {
         if c.is_word("GLOBAL") || c.is_word("PERSIST") || c.is_word("PERSIST_ONLY") {
             return Some(Set::Global(global::assignments(whole)));
@@ -126,7 +127,8 @@ fn constant(target: SetTarget) -> Assignment {
 
 fn transaction(c: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
     c.next();
-    let (mut isolation, mut read_only) = (None, None);
+    let mut isolation = None;
+    let mut read_only = None;
     loop {
         if isolation.is_none() && c.eat_all(&["ISOLATION", "LEVEL"]) {
             let level = [

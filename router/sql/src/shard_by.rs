@@ -273,7 +273,8 @@ fn on_shard(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
 }
 
 fn range_part(c: &mut Cursor<'_>, name: String) -> Result<RangePart, ClauseError> {
-    let (upper, shard) = (range_bound(c)?, on_shard(c)?);
+    let upper = range_bound(c)?;
+    let shard = on_shard(c)?;
     Ok(RangePart { name, upper, shard })
 }
 

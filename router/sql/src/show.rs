@@ -325,7 +325,8 @@ fn shardwright_show(c: &mut Cursor<'_>) -> Option<LocalShow> {
 
 /// Parses the optional FOR and USING clauses of SHOW GRANTS.
 fn grants(c: &mut Cursor<'_>) -> Result<LocalShow, ClauseError> {
-    let (mut of, mut using) = (Ok(NamedUser::default()), Ok(Vec::new()));
+    let mut of = Ok(NamedUser::default());
+    let mut using = Ok(Vec::new());
     if c.eat_all(&["FOR", "CURRENT_ROLE"]) {
         c.eat_empty_parentheses();
     } else if c.eat("FOR") {

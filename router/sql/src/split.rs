@@ -10,7 +10,8 @@ use std::ops::Range;
 /// PROCEDURE / FUNCTION / TRIGGER / EVENT or BEGIN NOT ATOMIC onward is treated as one statement.
 pub fn statements(text: &[u8], tokens: &[Token]) -> Vec<Range<usize>> {
     let mut out = Vec::new();
-    let (mut first, mut start) = (0, 0);
+    let mut first = 0;
+    let mut start = 0;
     while first < tokens.len() {
         let rest = &tokens[first..];
         let end = if is_compound(text, rest) {

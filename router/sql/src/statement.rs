@@ -400,7 +400,8 @@ mod tests {
             k("create sharding rule for t"),
             Statement::BadClause(_)
         ));
-        let (transaction, keep) = ("01ab".to_string(), true);
+        let transaction = "01ab".to_string();
+        let keep = true;
         assert_eq!(
             k("resolve transaction '01ab' keep;"),
             Statement::Resolve(Resolve { transaction, keep })

@@ -192,7 +192,8 @@ mod tests {
     use crate::{Flavor, LexMode, Lexed, classify};
 
     fn of(sql: &str) -> Option<String> {
-        let (text, mode) = (sql.as_bytes(), LexMode::default());
+        let text = sql.as_bytes();
+        let mode = LexMode::default();
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         let statement = classify(text, &lexed, mode);
         status_counter_name(&statement, Cursor::new(text, &lexed.tokens, mode))

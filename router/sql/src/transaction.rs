@@ -76,7 +76,8 @@ pub fn parse(mut c: Cursor<'_>) -> Option<Transaction> {
 }
 
 fn start(c: &mut Cursor<'_>) -> Option<Transaction> {
-    let (mut snapshot, mut read_only) = (false, None);
+    let mut snapshot = false;
+    let mut read_only = None;
     while !c.at_end() {
         if c.eat_all(&["WITH", "CONSISTENT", "SNAPSHOT"]) {
             snapshot = true;

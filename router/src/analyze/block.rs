@@ -378,7 +378,8 @@ impl Join<'_> {
     /// The tables whose rows the join condition filters: all for an inner join, the nullable side for an
     /// outer join.
     pub(super) fn filtered_tables(&self) -> Vec<TableInstanceId> {
-        let (left, right) = (self.left.instances(), self.right.instances());
+        let left = self.left.instances();
+        let right = self.right.instances();
         match self.kind {
             JoinKind::Inner | JoinKind::Straight => [left, right].concat(),
             JoinKind::Left => right,

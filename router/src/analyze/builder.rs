@@ -160,7 +160,8 @@ impl<'a> Builder<'a> {
             });
             let query = self.query(&cte.query, QueryPosition::With(id), outer_block, tokens);
             let cte = &mut self.out.queries[id].ctes[i];
-            (cte.query, cte.is_visible) = (Some(query), true);
+            cte.query = Some(query);
+            cte.is_visible = true;
         }
     }
 
@@ -259,21 +260,24 @@ impl<'a> Builder<'a> {
                 _ => self.unsupported("this kind of ORDER BY"),
             }
         }
-        let (mut limit, mut offset) = (None, None);
+        let mut limit = None;
+        let mut offset = None;
         match &q.limit_clause {
             None => {}
             Some(LimitClause::OffsetCommaLimit {
                 offset: o,
                 limit: l,
             }) => {
-                (limit, offset) = (Some(l), Some(o));
+                limit = Some(l);
+                offset = Some(o);
             }
             Some(LimitClause::LimitOffset {
                 limit: l,
                 offset: o,
                 limit_by,
             }) => {
-                (limit, offset) = (l.as_ref(), o.as_ref().map(|o| &o.value));
+                limit = l.as_ref();
+                offset = o.as_ref().map(|o| &o.value);
                 if !limit_by.is_empty() {
                     self.unsupported("LIMIT BY");
                 }
@@ -334,7 +338,8 @@ impl<'a> Builder<'a> {
         let block = &mut self.out.blocks[id];
         block.clauses = clauses;
         block.conditions = conditions;
-        (block.group_by, block.has_rollup) = (group_by, has_rollup);
+        block.group_by = group_by;
+        block.has_rollup = has_rollup;
         block.having = having;
         block.windows = windows;
         self.depth -= 1;

@@ -87,7 +87,8 @@ impl Call {
     /// depend on their arguments alone.
     pub(crate) fn assume_scalar_function(&mut self) {
         if self.function.is_none() && !self.is_full_text() {
-            (self.function, self.is_stored) = (Some(functions::BuiltIn::scalar()), true);
+            self.function = Some(functions::BuiltIn::scalar());
+            self.is_stored = true;
         }
     }
 
@@ -134,7 +135,8 @@ fn locate_call(
         Some(ObjectNamePart::Identifier(i)) => token_at(tokens, i.span),
         _ => None,
     };
-    let (first, last) = (at(f.name.0.first())?, at(f.name.0.last())?);
+    let first = at(f.name.0.first())?;
+    let last = at(f.name.0.last())?;
     let mut arguments = None;
     let mut end = last + 1;
     if outline.is_op(end, Op::LParen) {

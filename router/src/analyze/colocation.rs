@@ -26,7 +26,8 @@ impl Analysis<'_> {
             && all.iter().all(Option::is_some)
         {
             let alias = |i: TableInstanceId| self.instances[i].alias.clone();
-            let (left, right) = (alias(first), alias(*i));
+            let left = alias(first);
+            let right = alias(*i);
             self.record_obstacle(Obstacle::NotJoinedOnKey { left, right });
         }
     }

@@ -33,8 +33,10 @@ impl<'a> Analysis<'a> {
     /// The DISTINCT pushdown for an instance; `None` if duplicates may affect the result or cannot occur.
     pub fn distinct_pushdown(&self, i: TableInstanceId) -> Option<DistinctPushdown> {
         let id = self.instances[i].block;
-        let (block, table) = (&self.blocks[id], self.instances[i].table()?);
-        let (query, definition) = (&self.queries[block.query?], &*table.definition);
+        let block = &self.blocks[id];
+        let table = self.instances[i].table()?;
+        let query = &self.queries[block.query?];
+        let definition = &*table.definition;
         let is_plain = matches!(block.from[..], [FromItem::Instance(_)])
             && !block.has_rollup
             && !self.blocks.iter().any(|b| b.has_outer_aggregate)
@@ -136,7 +138,8 @@ impl<'a> Analysis<'a> {
         expression: &'p AnalyzedExpr<'a>,
     ) -> Option<Vec<&'p ColumnRef<'a>>> {
         const WORDS: [&str; 6] = ["DISTINCT", "ORDER", "BY", "ASC", "DESC", "SEPARATOR"];
-        let (arguments, outline) = (call.arguments?, self.outline.as_ref()?);
+        let arguments = call.arguments?;
+        let outline = self.outline.as_ref()?;
         let is_inside = |c: &&ColumnRef<'_>| c.tokens.is_some_and(|t| arguments.holds(t));
         let columns: Vec<_> = expression.columns.iter().filter(is_inside).collect();
         let is_plain = |at: u32| {
@@ -162,7 +165,8 @@ impl<'a> Analysis<'a> {
         if block.is_distinct() {
             return true;
         }
-        let (mut operand, mut next) = (None::<QueryId>, block.query);
+        let mut operand = None::<QueryId>;
+        let mut next = block.query;
         while let Some(q) = next {
             let query = &self.queries[q];
             let is_operand = |body: &Body<'_>| match body {
@@ -179,7 +183,8 @@ impl<'a> Analysis<'a> {
             let QueryPosition::Operand(parent) = query.position else {
                 return self.is_set(query);
             };
-            (operand, next) = (Some(q), Some(parent));
+            operand = Some(q);
+            next = Some(parent);
         }
         false
     }

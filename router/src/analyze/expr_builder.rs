@@ -117,7 +117,8 @@ impl<'a> Builder<'a> {
     /// True if the token range covers all spans that the parser reports, so that tokenizer and parser agree.
     fn covers(&self, tokens: TokenRange, mut ranges: impl Iterator<Item = Span>) -> bool {
         let bytes = tokens.bytes(self.tokens);
-        let (first, last) = (bytes.start as u64 + 1, bytes.end as u64 + 1);
+        let first = bytes.start as u64 + 1;
+        let last = bytes.end as u64 + 1;
         ranges.all(|p| p.start.column >= first && p.end.column <= last)
     }
 

@@ -217,7 +217,8 @@ pub(super) fn window_parts<'a>(window: &'a WindowSpec, out: &mut Vec<Part<'a>>) 
 
 /// The full-text searches IN BOOLEAN MODE that a condition uses only as a filter, not for their relevance.
 pub(super) fn boolean_searches(condition: &Expr) -> Vec<&Expr> {
-    let (mut out, mut todo) = (Vec::new(), vec![condition]);
+    let mut out = Vec::new();
+    let mut todo = vec![condition];
     while let Some(e) = todo.pop() {
         match e {
             Expr::Nested(e) => todo.push(e),

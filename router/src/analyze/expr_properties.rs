@@ -105,7 +105,8 @@ mod tests {
 
     /// Runs `f` on the analysis of `sql` against an empty catalog.
     fn analyzed<T>(sql: &str, f: impl Fn(&Analysis<'_>) -> T) -> T {
-        let (mode, flavor) = (LexMode::default(), Flavor::default());
+        let mode = LexMode::default();
+        let flavor = Flavor::default();
         let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
         let parsed = sql::parse::parse(sql.as_bytes(), &l.tokens, mode).unwrap();
         let catalog = Catalog::default();

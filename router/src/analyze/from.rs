@@ -98,7 +98,8 @@ impl<'a> Builder<'a> {
         constraint: &'a JoinConstraint,
         condition_tokens: Option<TokenRange>,
     ) -> FromItem<'a> {
-        let (of_left, of_right) = (left.instances(), right.instances());
+        let of_left = left.instances();
+        let of_right = right.instances();
         match kind {
             JoinKind::Left => self.check_outer_join(&of_left, &of_right),
             JoinKind::Right => self.check_outer_join(&of_right, &of_left),

@@ -28,7 +28,8 @@ impl<'a> Analysis<'a> {
     /// ([`Self::limit_pushdown`]).
     pub fn leading_table(&self) -> Option<LeadingTable> {
         let block = self.blocks.first()?;
-        let (clauses, query) = (block.clauses?, block.query.map(|q| &self.queries[q]));
+        let clauses = block.clauses?;
+        let query = block.query.map(|q| &self.queries[q]);
         let is_whole = query.is_none_or(|q| q.position == QueryPosition::Statement);
         let is_whole = is_whole && self.queries.first().is_none_or(|q| q.ctes.is_empty());
         if !is_whole || !self.uses_each_table_once() || self.instances.len() < 2 {

@@ -72,7 +72,8 @@ impl Analysis<'_> {
             uses.add(&self.finish_expression(expression))
         });
         let query = &mut self.queries[id];
-        (query.order_by, query.body) = (order_by, body);
+        query.order_by = order_by;
+        query.body = body;
         uses.instances
             .retain(|i| !blocks.contains(&self.instances[*i].block));
         query.outer = uses.instances;

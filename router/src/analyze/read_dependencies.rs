@@ -79,7 +79,8 @@ fn is_plain(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) -> bool {
 /// False if the name at `at` calls a function that is not built in. A space before the parenthesis or a
 /// database qualifier may select a stored function of the same name.
 fn is_harmless(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], at: usize) -> bool {
-    let (t, next) = (tokens[at], tokens.get(at + 1));
+    let t = tokens[at];
+    let next = tokens.get(at + 1);
     let Some(open) = next.filter(|n| n.kind == TokenKind::Op(Op::LParen)) else {
         return true;
     };

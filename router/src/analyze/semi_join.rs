@@ -94,7 +94,8 @@ impl<'a> Analysis<'a> {
         if !self.is_exactly_analyzed() {
             return Vec::new();
         }
-        let (mut pairs, mut semi_joins) = (Vec::new(), Vec::new());
+        let mut pairs = Vec::new();
+        let mut semi_joins = Vec::new();
         for i in 0..self.instances.len() {
             let filter_conditions = self.filter_conditions(i);
             for expression in filter_conditions.expressions {
@@ -116,11 +117,10 @@ impl<'a> Analysis<'a> {
     }
 
     fn semi_join(&self, (from, to): (InstanceColumn<'a>, InstanceColumn<'a>)) -> Option<SemiJoin> {
-        let (from, to) = (
-            self.value_source_column(from)?,
-            self.filter_target_column(to)?,
-        );
-        let (source, target) = (self.stored_column(from)?, self.stored_column(to)?);
+        let from = self.value_source_column(from)?;
+        let to = self.filter_target_column(to)?;
+        let source = self.stored_column(from)?;
+        let target = self.stored_column(to)?;
         let kind = JoinKeyType::of_both(source, target)?;
         (from.0 != to.0).then(|| SemiJoin {
             from: (from.0, source.name.clone()),
@@ -184,7 +184,8 @@ impl<'a> Analysis<'a> {
         let outer =
             self.instance_column(expression.columns.first().filter(|_| is_name(column))?)?;
         let query = *expression.queries.first()?;
-        let (block, inner) = (self.block_of(query)?, self.only_item(query)?);
+        let block = self.block_of(query)?;
+        let inner = self.only_item(query)?;
         let is_of_one_table =
             block.instances.len() == 1 && self.instances[inner.0].table().is_some();
         let semi_join = self

@@ -58,7 +58,8 @@ impl Analysis<'_> {
         let before = (self.shard_local, self.obstacle.take(), self.needs_gather);
         let locality = LocalityChecker::new(self).statement();
         let planned = locality.and_then(|(shard_local, obstacle)| {
-            (self.shard_local, self.obstacle) = (Some(shard_local), obstacle);
+            self.shard_local = Some(shard_local);
+            self.obstacle = obstacle;
             self.needs_gather = false;
             plan(self)
         });

@@ -72,7 +72,8 @@ impl StoredFunction {
     /// Analyzes the SHOW CREATE FUNCTION or SHOW CREATE PROCEDURE output of a routine in `database`. `None`
     /// if the routine may depend on more than its arguments.
     pub fn read((create, sql_mode): (&str, &str), database: &str, flavor: Flavor) -> Option<Self> {
-        let (text, mode) = (create.as_bytes(), LexMode::from_sql_mode(sql_mode));
+        let text = create.as_bytes();
+        let mode = LexMode::from_sql_mode(sql_mode);
         // Under sql_mode ORACLE a function can be called without parentheses.
         (!mode.oracle_grammar).then_some(())?;
         let lexed = Lexed::new(text, mode, flavor).ok()?;
@@ -83,7 +84,8 @@ impl StoredFunction {
         let is_aggregate = is_word(text, *lexed.tokens.get(head.checked_sub(1)?)?, b"AGGREGATE");
         // Start at the parenthesis after the routine name.
         let tokens = lexed.tokens.get(head + 2..)?;
-        let (words, t) = (Words { text, tokens }, StatementFlags::of(text, tokens));
+        let words = Words { text, tokens };
+        let t = StatementFlags::of(text, tokens);
         let uses_session =
             t.uses_session_values() || t.last_insert_id || t.reads_user_variables || t.last_value;
         let server_specific = t.server_specific || t.named_locks || t.into_file || t.reads_file;

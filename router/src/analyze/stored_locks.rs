@@ -67,7 +67,9 @@ fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
     let positions = TablePositions::new(text, tokens);
     let is = |at: usize, word: &[u8]| is_word(text, tokens[at], word);
     let is_op = |at: usize, op| is_op_at(tokens, at, op);
-    let (mut names, mut is_in_from, mut around) = (Vec::new(), false, Vec::new());
+    let mut names = Vec::new();
+    let mut is_in_from = false;
+    let mut around = Vec::new();
     for at in 1..tokens.len() {
         let before = at - 1;
         if is_op(before, Op::LParen) {
@@ -97,7 +99,9 @@ fn table_names(text: &[u8], tokens: &[Token]) -> Vec<Token> {
 fn locked_part(text: &[u8], tokens: &[Token]) -> Vec<Token> {
     let is = |at: usize, words: &[&str]| is_any_word_at(text, tokens, at, words);
     // For each parenthesis still open when scanning from the right, the number of tokens taken before it.
-    let (mut part, mut open, mut is_union) = (Vec::new(), Vec::new(), false);
+    let mut part = Vec::new();
+    let mut open = Vec::new();
+    let mut is_union = false;
     for (at, token) in tokens.iter().enumerate().rev() {
         part.push(*token);
         let before = at.wrapping_sub(1);

@@ -21,7 +21,8 @@ impl Analysis<'_> {
 
     /// Whether a set keyword precedes the subquery's opening parentheses, and the number of these.
     fn preceding_keyword(&self, query: &Query<'_>) -> Option<(bool, u32)> {
-        let (outline, start) = (self.outline.as_ref()?, query.tokens?.start);
+        let outline = self.outline.as_ref()?;
+        let start = query.tokens?.start;
         let word = (0..start).rfind(|at| !outline.is_op(*at, Op::LParen))?;
         let parentheses = start - word - 1;
         let is_subquery = matches!(query.position, QueryPosition::Expression(_)) && parentheses > 0;

@@ -140,7 +140,8 @@ impl<'a> Analysis<'a> {
     }
 
     fn is_key(&self, column: BaseColumn<'_>) -> bool {
-        let (instance, name) = (&self.instances[column.instance], &column.definition.name);
+        let instance = &self.instances[column.instance];
+        let name = &column.definition.name;
         let mut keys = instance
             .table()
             .into_iter()
@@ -165,20 +166,20 @@ impl<'a> Analysis<'a> {
         let ([id], (form, is_negated)) = (&condition.queries[..], form_of(condition.expr)?) else {
             return None;
         };
-        let (query, block) = (&self.queries[*id], self.block_of(*id)?);
+        let query = &self.queries[*id];
+        let block = self.block_of(*id)?;
         if condition.has_unresolved || !self.is_plain_subquery(query, block, form) {
             return None;
         }
-        let (mut keys, mut filters) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut filters = Vec::new();
         if form != SubqueryForm::Exists {
             let inner = block
                 .value(0)
                 .filter(|_| block.items.len() == 1)?
                 .plain_column()?;
-            let (outer, inner) = (
-                self.base_column(condition.columns.first()?)?,
-                self.base_column(inner)?,
-            );
+            let outer = self.base_column(condition.columns.first()?)?;
+            let inner = self.base_column(inner)?;
             keys.push(
                 KeyEquality::of(outer, inner)
                     .filter(|_| block.instances.contains(&inner.instance))?,

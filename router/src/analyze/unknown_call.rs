@@ -247,7 +247,8 @@ fn find(
 ) -> impl Iterator<Item = usize> {
     let is = move |i: usize, op| is_op_at(tokens, i, op);
     (0..tokens.len()).filter(move |i| {
-        let (i, t) = (*i, &tokens[*i]);
+        let t = &tokens[*i];
+        let i = *i;
         if !is(i + 1, Op::LParen) {
             return false;
         }

@@ -266,7 +266,8 @@ pub(crate) fn is_mergeable(ctx: PlanContext<'_>, view: &Table) -> bool {
 /// True for a view that servers never merge into a statement, but always materialize.
 pub(crate) fn is_materialized(ctx: PlanContext<'_>, view: &Table) -> bool {
     let judged = analyzed(ctx, &view.definition, |a| {
-        let (query, block) = (a.queries.first()?, a.blocks.first()?);
+        let query = a.queries.first()?;
+        let block = a.blocks.first()?;
         let aggregates = block
             .expressions()
             .iter()

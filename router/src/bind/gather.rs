@@ -59,7 +59,8 @@ impl GatherTableRoute {
 
     /// Disables all pushdown for this table.
     pub(super) fn fetch_all_rows(&mut self) {
-        (self.fetches, self.fallback_fetches) = (vec![TableFetch::default()], None);
+        self.fetches = vec![TableFetch::default()];
+        self.fallback_fetches = None;
     }
 
     /// True if a pushed-down predicate depends on the session's settings and clock. If it raises a warning or
@@ -76,7 +77,8 @@ impl GatherTableRoute {
         } else {
             ("DISTINCT", keys_max)
         };
-        let (column, table) = (quote_name(&link.from.1), self.lookup_source(&link.from.1));
+        let column = quote_name(&link.from.1);
+        let table = self.lookup_source(&link.from.1);
         let limit = max.saturating_add(1);
         (
             format!("SELECT {which} {column} FROM {table} LIMIT {limit}"),
@@ -144,7 +146,8 @@ impl GatherRoute {
                 .iter_mut()
                 .chain(copied.fallback_fetches.iter_mut().flatten());
             for fetch in all.filter(|f| f.sorts_strings) {
-                (fetch.first, fetch.is_total) = (None, false);
+                fetch.first = None;
+                fetch.is_total = false;
             }
         }
         self.leading.take_if(|l| l.sorts_strings());
@@ -216,11 +219,13 @@ impl Gather {
             .copied();
         let gather_shard = self.place.or(gather_shard).unwrap_or(any);
         if !self.searches.can_push_down(&cx.args) {
-            let (why, block) = (self.why.clone(), full_text::NOT_PUSHED_DOWN.to_string());
+            let why = self.why.clone();
+            let block = full_text::NOT_PUSHED_DOWN.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         if self.uses_sequences && (cx.session.locked_tables || cx.session.may_have_temporary) {
-            let (why, block) = (self.why.clone(), SEQUENCE_OF_SESSION.to_string());
+            let why = self.why.clone();
+            let block = SEQUENCE_OF_SESSION.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         let searches = self.searches.clone();
@@ -228,7 +233,8 @@ impl Gather {
         let leading = leading.and_then(|l| l.route(&tables, &cx.args));
         let takes_first = |t: &GatherTableRoute| t.fetches.iter().any(|f| f.first.is_some());
         if self.skips_to_limit && leading.is_none() && !tables.iter().any(takes_first) {
-            let (why, block) = (self.why.clone(), locking::BEYOND_LIMIT.to_string());
+            let why = self.why.clone();
+            let block = locking::BEYOND_LIMIT.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         Ok(GatherRoute {

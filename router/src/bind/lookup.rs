@@ -85,10 +85,8 @@ fn select_sharding_keys(table: &Table, condition: &str, count: usize) -> String 
         (_, name) => name,
     };
     let key = table.sharding().into_iter().flat_map(|s| &s.key);
-    let (key, table) = (
-        Vec::from_iter(key.map(exact)).join(", "),
-        table.name.quoted(),
-    );
+    let key = Vec::from_iter(key.map(exact)).join(", ");
+    let table = table.name.quoted();
     format!("SELECT {key} FROM {table} WHERE {condition} LIMIT {count}")
 }
 
@@ -134,7 +132,8 @@ impl RowLookup {
 
     fn lookup_route(&self, cx: &RouteContext<'_>) -> Option<LookupRoute> {
         let args = &cx.args;
-        let (table, shards) = (&self.keyed.table, self.keyed.at_least_one(args));
+        let table = &self.keyed.table;
+        let shards = self.keyed.at_least_one(args);
         let is_read = self.access == Access::Read;
         if shards.len() < if is_read { INDEXED_READ_SHARDS_MIN } else { 2 } {
             return None;
@@ -179,10 +178,8 @@ impl RowLookup {
         let mut ids: Vec<i128> = self.ids.iter().map(id).collect::<Option<_>>()?;
         ids.sort_unstable();
         ids.dedup();
-        let (table, list) = (
-            &self.keyed.table,
-            Vec::from_iter(ids.iter().map(i128::to_string)),
-        );
+        let table = &self.keyed.table;
+        let list = Vec::from_iter(ids.iter().map(i128::to_string));
         let condition = format!("{} IN ({})", quote_name(unique_id(table)?), list.join(", "));
         (!ids.is_empty()).then(|| WantedRows {
             count: ids.len(),
@@ -204,7 +201,8 @@ impl RowLookup {
 
 impl UniqueValue {
     fn rows(&self, args: &Args<'_>) -> Option<WantedRows> {
-        let (keys, key) = (&self.keys, &self.key);
+        let keys = &self.keys;
+        let key = &self.key;
         let part = |(at, source): (&usize, &ValueSource)| {
             keys.columns[*at].evaluate(*source, KeyUsage::Compare, args)?
         };

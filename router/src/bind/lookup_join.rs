@@ -117,7 +117,8 @@ impl JoinInput<FilterText> {
             "SELECT "
         });
         sql.push(&self.items);
-        let (mut items, mut conditions) = (Vec::new(), String::new());
+        let mut items = Vec::new();
+        let mut conditions = String::new();
         for (key, list) in self.keys.iter().zip(lists) {
             let column = &key.inner;
             conditions += &list.as_ref().map_or(" AND FALSE".to_string(), |l| {

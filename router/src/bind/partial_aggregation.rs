@@ -179,7 +179,8 @@ impl PartialSelect {
             .iter()
             .map(|c| format!("COUNT(DISTINCT HEX({c})) > 1"));
         let differs: Vec<String> = differs.collect();
-        let (texts_listed, differs) = (texts.join(", "), differs.join(" OR "));
+        let texts_listed = texts.join(", ");
+        let differs = differs.join(" OR ");
         (!texts.is_empty()).then(|| {
             format!(
                 "SELECT EXISTS (SELECT 1 FROM {table} GROUP BY {texts_listed} HAVING {differs})"
@@ -266,7 +267,8 @@ impl Partial {
             return None;
         }
         let args = &cx.args;
-        let (mut splices, mut parts) = (Splices::default(), Vec::new());
+        let mut splices = Splices::default();
+        let mut parts = Vec::new();
         for (n, (part, keyed)) in self.parts.iter().enumerate() {
             let shards = KeyedTable::shards_of_all(keyed, args);
             parts.push(part.route(args, (n, shards), &mut splices));

@@ -247,7 +247,8 @@ impl QueryPlan {
     }
 
     fn scatter_operator(&self, shards: Shards, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
-        let (flags, session) = (self.flags, cx.session);
+        let flags = self.flags;
+        let session = cx.session;
         if flags.sets_last_insert_id {
             return Err(ReadError::LastInsertId.into());
         }

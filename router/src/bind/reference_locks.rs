@@ -77,7 +77,8 @@ impl KeyLockRoute {
             Some(rows) => format!("WHERE {} LIMIT {}", table.key.any_of(rows), rows.len()),
             None => NO_LIMIT.to_string(),
         };
-        let (name, alias) = (table.name.quoted(), &table.alias);
+        let name = table.name.quoted();
+        let alias = &table.alias;
         let select = format!("SELECT * FROM {name} AS {alias} FORCE INDEX (PRIMARY) {tail} ");
         [select.as_bytes(), &self.lock].concat()
     }

@@ -215,7 +215,8 @@ impl KeyPart {
 }
 
 fn decimal_text(scaled: i128, scale: u8) -> Vec<u8> {
-    let (scale, sign) = (usize::from(scale), if scaled < 0 { "-" } else { "" });
+    let scale = usize::from(scale);
+    let sign = if scaled < 0 { "-" } else { "" };
     let digits = format!("{:0width$}", scaled.unsigned_abs(), width = scale + 1);
     let (whole, fraction) = digits.split_at(digits.len() - scale);
     let point = if scale == 0 { "" } else { "." };

@@ -364,6 +364,7 @@ fn narrow_to_tables(
 }
 
 fn split_error(one: &str, other: &str) -> Refusal {
-    let (one, other) = (one.to_string(), other.to_string());
+    let one = one.to_string();
+    let other = other.to_string();
     ReadError::InformationSchemaSplit { one, other }.into()
 }

@@ -90,7 +90,8 @@ impl KeyedTable {
         let (Some(sharding), Some(points)) = (self.table.sharding(), &self.points) else {
             return false;
         };
-        let (mut is_known, are_quoted) = (true, OnceCell::new());
+        let mut is_known = true;
+        let are_quoted = OnceCell::new();
         for point in points {
             let mut key: SmallVec<[KeyValue; 2]> = SmallVec::new();
             for (at, (source, column)) in point.iter().zip(&sharding.key).enumerate() {

@@ -142,7 +142,8 @@ impl AggregateRoute {
         constants: &[String],
         splices: &mut Splices,
     ) -> Option<()> {
-        let (whole, item) = (self.whole.bytes(args.tokens), self.item.bytes(args.tokens));
+        let whole = self.whole.bytes(args.tokens);
+        let item = self.item.bytes(args.tokens);
         splices.replace(whole.start..item.start, "");
         splices.replace(item.end..whole.end, "");
         let mut constants = constants.iter();

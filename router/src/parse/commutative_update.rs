@@ -26,7 +26,8 @@ fn is_increment(text: &[u8], assignment: &[Token]) -> bool {
     let Some(eq) = assignment.iter().position(|t| is(t, Op::Eq)) else {
         return false;
     };
-    let (column, value) = (&assignment[..eq], &assignment[eq + 1..]);
+    let column = &assignment[..eq];
+    let value = &assignment[eq + 1..];
     let Some((same, [sign, amount])) = value.split_last_chunk::<2>() else {
         return false;
     };

@@ -11,7 +11,9 @@ pub struct Ordinals(Vec<(usize, Box<[u8]>)>);
 impl Ordinals {
     /// Finds the integers that begin an item of a BY list.
     pub fn of(text: &[u8], tokens: &[Token]) -> Self {
-        let (mut out, mut is_in_list, mut enclosing) = (Vec::new(), false, Vec::new());
+        let mut out = Vec::new();
+        let mut is_in_list = false;
+        let mut enclosing = Vec::new();
         let mut begins_item = false;
         for (at, token) in tokens.iter().enumerate() {
             let is_by = is_word(text, *token, b"BY");

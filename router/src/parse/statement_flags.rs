@@ -225,19 +225,24 @@ impl StatementFlags {
         match variable_name(&name) {
             // The name is a separate token: it follows a comment, as in `@@session/**/.x`, or is quoted.
             "session" | "local" | "global" | "" => {
-                (self.last_insert_id, self.diagnostics) = (true, true);
-                (self.session_values, self.last_value) = (true, true);
+                self.last_insert_id = true;
+                self.diagnostics = true;
+                self.session_values = true;
+                self.last_value = true;
                 self.reads_last_insert_id = true;
-                (self.non_deterministic, self.server_specific) = (true, true);
+                self.non_deterministic = true;
+                self.server_specific = true;
             }
             "last_insert_id" | "identity" => {
-                (self.last_insert_id, self.reads_last_insert_id) = (true, true)
+                self.last_insert_id = true;
+                self.reads_last_insert_id = true;
             }
             "warning_count" | "error_count" => self.diagnostics = true,
             "pseudo_thread_id" | "in_transaction" => self.session_values = true,
             "wait_timeout" => {
                 self.session_values = true;
-                (self.non_deterministic, self.server_specific) = (true, true);
+                self.non_deterministic = true;
+                self.server_specific = true;
             }
             "last_gtid" => self.last_value = true,
             own if own.starts_with("session_track_") || own.starts_with("shardwright_") => {

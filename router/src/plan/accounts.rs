@@ -198,7 +198,8 @@ impl AccountPlanner<'_> {
         if self.session.privileges.global().has_any(any_of) {
             return Ok(());
         }
-        let (privilege, what) = (Privilege::CreateUser.name(), operation.to_string());
+        let privilege = Privilege::CreateUser.name();
+        let what = operation.to_string();
         Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into())
     }
 
@@ -373,7 +374,9 @@ impl AccountPlanner<'_> {
     }
 
     fn failed(&self, account: &UserName, why: &str) -> ClientError {
-        let (operation, account, why) = (self.operation, account.to_string(), why.to_string());
+        let operation = self.operation;
+        let account = account.to_string();
+        let why = why.to_string();
         PrivilegeError::UserOperationFailed {
             operation,
             account,

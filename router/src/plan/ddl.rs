@@ -57,7 +57,9 @@ impl Planner<'_> {
     }
 
     fn check_ddl(&self, ddl: &Ddl) -> Result<(), Refusal> {
-        let (catalog, text, tokens) = (self.ctx.catalog, self.text, self.tokens);
+        let catalog = self.ctx.catalog;
+        let text = self.text;
+        let tokens = self.tokens;
         match ddl {
             Ddl::CreateTable(t) if !t.temporary => match self.ctx.table(&t.table) {
                 Some(_) if !t.or_replace => Ok(()),

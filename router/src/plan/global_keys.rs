@@ -170,7 +170,8 @@ impl GlobalKeys {
             if matches!(enforcement, KeyEnforcement::None | KeyEnforcement::Sequence) {
                 return Ok(());
             }
-            let (key, table) = (key.name.clone(), table.name.to_string());
+            let key = key.name.clone();
+            let table = table.name.to_string();
             return Err(WriteError::UnenforceableKey { key, table }.into());
         };
         let is_repeated = self.keys.iter().any(|k| k.columns == columns);

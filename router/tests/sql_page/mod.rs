@@ -88,7 +88,8 @@ const SECTIONS: [(&str, &[&str], &str); 12] = [
 /// Renders the page. `plan` returns the EXPLAIN SHARD lines of a statement. The comment before each statement
 /// in `examples` is its description.
 pub(crate) fn markdown(examples: &str, plan: impl Fn(&str) -> String) -> String {
-    let (mut tables, mut about) = (vec![String::new(); SECTIONS.len()], "");
+    let mut tables = vec![String::new(); SECTIONS.len()];
+    let mut about = "";
     for line in examples
         .lines()
         .filter(|l| !l.is_empty() && !l.starts_with(' '))

@@ -168,7 +168,8 @@ impl Backend {
         if let Some(statement) = self.prepared.get(sql.text()) {
             return Ok(statement.clone());
         }
-        let (text, types) = (sql.text(), sql.types());
+        let text = sql.text();
+        let types = sql.types();
         let statement = self
             .protected(async |c| c.client.prepare_typed(text, &types).await)
             .await?;
@@ -195,10 +196,8 @@ impl Backend {
         parameters: &[Option<String>],
     ) -> Outcome<(Vec<Row>, u64)> {
         use futures_util::TryStreamExt;
-        let (mut stream, mut rows) = (
-            std::pin::pin!(self.stream(sql, parameters).await?),
-            Vec::new(),
-        );
+        let mut stream = std::pin::pin!(self.stream(sql, parameters).await?);
+        let mut rows = Vec::new();
         while let Some(row) = stream.try_next().await? {
             rows.push(row);
         }

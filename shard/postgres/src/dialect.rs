@@ -115,7 +115,8 @@ impl Dialect {
             name.quoted(),
             quote_names(names)
         );
-        let (mut sql, mut rows) = (head.clone(), rows.enumerate().peekable());
+        let mut sql = head.clone();
+        let mut rows = rows.enumerate().peekable();
         while let Some((n, row)) = rows.next() {
             let values = columns
                 .iter()

@@ -117,11 +117,9 @@ impl Failure {
 
     /// Returns the client's error, or why the session must end.
     pub(crate) fn into_packet(self, shard: &str) -> Result<ErrPacket, String> {
-        let (shard, is_outdated, is_deadlock) = (
-            shard.to_string(),
-            self.is_outdated(),
-            self.ends_transaction(),
-        );
+        let shard = shard.to_string();
+        let is_outdated = self.is_outdated();
+        let is_deadlock = self.ends_transaction();
         let error = match self {
             Self::Client(err) => return Ok(err),
             Self::Lost(why) => return Err(why),

@@ -272,11 +272,9 @@ impl Session {
             long: Vec::new(),
         };
         self.statements.insert(self.last_statement, statement);
-        let (status, deprecates_eof, to) = (
-            self.status(),
-            self.responder.deprecates_eof(),
-            &mut self.responder,
-        );
+        let status = self.status();
+        let deprecates_eof = self.responder.deprecates_eof();
+        let to = &mut self.responder;
         prepared.encode(
             &mut to.out,
             &mut to.seq,
@@ -292,7 +290,8 @@ impl Session {
             .statements
             .get_mut(&statement_id(body)?)
             .ok_or(wire::Malformed("statement id"))?;
-        let (text, long) = (statement.text.clone(), std::mem::take(&mut statement.long));
+        let text = statement.text.clone();
+        let long = std::mem::take(&mut statement.long);
         let command = Execute::decode(body, statement.parameters)?;
         let request = Request {
             text: &text,

@@ -70,11 +70,9 @@ fn utc_offset_s(zone: &str, system_zone: &str) -> Option<i32> {
 /// Derives the modes from the current database and the variables that `get` returns.
 fn modes<'v>(database: Option<&String>, get: impl Fn(&str) -> &'v str) -> SessionModes {
     let is_on = |name: &str| ["1", "ON"].contains(&get(name));
-    let (mode, client, results) = (
-        get("sql_mode"),
-        get("character_set_client"),
-        get("character_set_results"),
-    );
+    let mode = get("sql_mode");
+    let client = get("character_set_client");
+    let results = get("character_set_results");
     let collation = PgCollation::of(get("collation_connection"));
     let converts_results = !["", "binary"].contains(&results);
     let charset = Charset::of(client).zip(collation.as_ref());
@@ -105,7 +103,8 @@ fn modes<'v>(database: Option<&String>, get: impl Fn(&str) -> &'v str) -> Sessio
 
 /// Returns the statement that undoes [`copy_settings`].
 fn restoring_statement<'v>(get: impl Fn(&str) -> &'v str, read_only: &str) -> String {
-    let (client, results) = (get("character_set_client"), get("character_set_results"));
+    let client = get("character_set_client");
+    let results = get("character_set_results");
     let restored = |name: &str| match get(name) {
         "" if name != "sql_mode" => format!("{name} = NULL"),
         value if value.parse::<u64>().is_ok() => format!("{name} = {value}"),
@@ -143,7 +142,8 @@ impl Variables {
     }
 
     pub(crate) async fn read(dialect: &mut ServerConn, flavor: Flavor) -> Outcome<Self> {
-        let (isolation, read_only) = (flavor.isolation_variable(), read_only_variable(flavor));
+        let isolation = flavor.isolation_variable();
+        let read_only = read_only_variable(flavor);
         let timeout = if flavor.mariadb {
             "max_statement_time"
         } else {

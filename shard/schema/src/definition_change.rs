@@ -75,7 +75,8 @@ fn is_equivalent(a: &Column, b: &Column) -> bool {
 
 /// Returns true if `to` accepts every value of `from`.
 fn is_widened(from: &Column, to: &Column) -> bool {
-    let (old, new) = (TypeParts::of(from), TypeParts::of(to));
+    let old = TypeParts::of(from);
+    let new = TypeParts::of(to);
     let members = from.data_type.strip_suffix(')').unwrap_or(&from.data_type);
     let is_appended = |rest: &str| rest.starts_with([',', ')']);
     let is_wider = match new.base {

@@ -15,12 +15,15 @@ pub fn difference(here: &TableDefinition, there: &TableDefinition, other: &str) 
         let theirs = theirs.join(", ");
         out.push(format!("column order differs, {other} has: {theirs}"));
     }
-    let (a, b) = (unique_keys(here), unique_keys(there));
+    let a = unique_keys(here);
+    let b = unique_keys(there);
     out.extend(compare("unique key", a, b, other));
-    let (a, b) = (foreign_keys(here), foreign_keys(there));
+    let a = foreign_keys(here);
+    let b = foreign_keys(there);
     out.extend(compare("foreign key", a, b, other));
     out.extend(compare("trigger", triggers(here), triggers(there), other));
-    let (a, b) = (bodies(here, there), bodies(there, here));
+    let a = bodies(here, there);
+    let b = bodies(there, here);
     out.extend(compare("body of trigger", a, b, other));
     out.extend(compare("query", query(here), query(there), other));
     if here.non_transactional != there.non_transactional {
@@ -144,7 +147,9 @@ fn bodies<'t>(of: &'t TableDefinition, other: &TableDefinition) -> Named<'t> {
     let body = |t: &'t Trigger| {
         let analysis = t.analysis.as_ref()?;
         // The effect also depends on the firing order and on how string literals are interpreted.
-        let (order, mode, collation) = (analysis.order, &analysis.sql_mode, &analysis.collation);
+        let order = analysis.order;
+        let mode = &analysis.sql_mode;
+        let collation = &analysis.collation;
         let text = format!(
             "{} (number {order}, sql_mode '{mode}', {collation})",
             analysis.body
@@ -220,7 +225,8 @@ mod tests {
             "column b is text utf8mb4_bin not null default '' on update now() invisible, s1 has text"
         );
         let generated = after(|t| {
-            let (expression, stored) = ("`b`".into(), false);
+            let expression = "`b`".into();
+            let stored = false;
             t.columns[0].generated = Some(Generated { expression, stored });
         });
         assert_eq!(
@@ -248,7 +254,8 @@ mod tests {
             on_update: Action::Restrict,
             on_delete: Action::Cascade,
         };
-        let (mut one, mut two) = (table(), table());
+        let mut one = table();
+        let mut two = table();
         one.foreign_keys.push(foreign.clone());
         two.foreign_keys.push(ForeignKey {
             on_delete: Action::SetNull,

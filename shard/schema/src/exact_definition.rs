@@ -28,7 +28,8 @@ pub fn may_be_inexact(create: &str) -> bool {
     let Ok(lexed) = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default()) else {
         return true;
     };
-    let (text, tokens) = (create, &lexed.tokens[..]);
+    let text = create;
+    let tokens = &lexed.tokens[..];
     let d = Definition { text, tokens };
     // Comments are stored exactly as they are shown.
     let is_comment = |at: usize| (at.saturating_sub(2)..at).any(|w| d.is_word(w, "COMMENT"));
@@ -96,12 +97,14 @@ pub async fn with_exact_literals(
     let unreadable = format!("the definition of {name} could not be read");
     let lexed = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default());
     let lexed = lexed.map_err(|_| conn.broken(&unreadable))?;
-    let (text, tokens) = (create, &lexed.tokens[..]);
+    let text = create;
+    let tokens = &lexed.tokens[..];
     let d = Definition { text, tokens };
     let (items, _) = d.items().ok_or_else(|| conn.broken(&unreadable))?;
     let mut splices = Splices::default();
     for item in items.into_iter().filter(|i| d.is_column(i)) {
-        let (column, suspect_literals) = (d.name(item.start), suspect_literals(&d, item));
+        let column = d.name(item.start);
+        let suspect_literals = suspect_literals(&d, item);
         let Some(column) = column.filter(|_| !suspect_literals.is_empty()) else {
             continue;
         };

@@ -73,7 +73,8 @@ fn widen(child: &Table, parent: &Table, key: &ForeignKey) -> Result<KeyLocality,
     let (own, other) = (child.sharding().zip(parent.sharding()))
         .filter(|(own, other)| own.is_placed_like(other))
         .ok_or("the tables are not sharded in one table group")?;
-    let (mut widened, mut has_same_names) = (key.clone(), true);
+    let mut widened = key.clone();
+    let mut has_same_names = true;
     for (a, b) in own.key.iter().zip(&other.key) {
         let position = |list: &[String], name: &str| list.iter().position(|c| c.is_name(name));
         let at = position(&key.columns, &a.name);
@@ -180,7 +181,8 @@ pub fn refusal(child: &TableName, key: &ForeignKey, locality: &KeyLocality) -> D
         let rule = declared_rule(&key.columns, mode);
         format!("CREATE SHARDING RULE FOR {} {rule}", child.quoted())
     };
-    let (table, other) = (child.to_string(), key.table.to_string());
+    let table = child.to_string();
+    let other = key.table.to_string();
     let not_enforced = statement(unenforced_mode(key));
     match *locality {
         KeyLocality::CrossShard(why) => DdlError::ForeignKeyNotColocated {
@@ -295,7 +297,8 @@ pub fn without_foreign_keys(create: &str) -> Option<String> {
         };
         d.is_word(at, "FOREIGN")
     };
-    let (mut out, mut from) = (String::new(), 0);
+    let mut out = String::new();
+    let mut from = 0;
     let (items, _) = d.items()?;
     for item in items.into_iter().filter(is_foreign_key) {
         // Also remove the preceding comma. There always is one, because a column comes first.
@@ -366,10 +369,9 @@ mod tests {
 
     #[test]
     fn only_foreign_keys_are_removed() {
-        let (with, lost) = (
-            "CREATE TABLE `c` (\n  `id` int(11) COMMENT 'a, FOREIGN KEY',\n  PRIMARY KEY (`id`)",
-            ",\n  CONSTRAINT `f,)` FOREIGN KEY (`a`, `b`) REFERENCES `o` (`x`, `y`) ON DELETE CASCADE",
-        );
+        let with =
+            "CREATE TABLE `c` (\n  `id` int(11) COMMENT 'a, FOREIGN KEY',\n  PRIMARY KEY (`id`)";
+        let lost = ",\n  CONSTRAINT `f,)` FOREIGN KEY (`a`, `b`) REFERENCES `o` (`x`, `y`) ON DELETE CASCADE";
         let end = ",\n  CONSTRAINT `g` CHECK (`id` > 0)\n) ENGINE=InnoDB";
         for keys in [lost.to_string(), format!("{lost}{lost}"), String::new()] {
             let text = format!("{with}{keys}{end}");

@@ -158,7 +158,8 @@ impl<'a> KeyRewrite<'a> {
 
     /// Removes the commas of the removed items.
     fn finish(mut self) -> KeyPlan {
-        let (statement, mut has_kept) = (self.statement, false);
+        let statement = self.statement;
+        let mut has_kept = false;
         for (n, item) in statement.clauses.items.iter().enumerate() {
             let is_kept = !self.removed.contains(&item.start);
             if n > 0 && !(has_kept && is_kept) {
@@ -185,7 +186,8 @@ impl<'a> KeyRewrite<'a> {
 
     /// Follows renamed columns, and refuses to drop one that a key which is not enforced uses.
     fn change_columns(&mut self) -> Result<(), DdlError> {
-        let (clauses, name) = (self.statement.clauses, &self.table.name);
+        let clauses = self.statement.clauses;
+        let name = &self.table.name;
         let others = self.statement.catalog.unenforced_keys();
         let others = others.map(|(child, key)| (&child.name, key));
         let own = self.plan.unenforced.iter().map(|key| (name, key));
@@ -194,7 +196,8 @@ impl<'a> KeyRewrite<'a> {
             let mut used = referencing.chain(key.referred.iter().filter(|_| key.table == *name));
             let is_dropped = |c: &&String| clauses.dropped_columns.iter().any(|d| d.is_name(c));
             if let Some(column) = used.find(is_dropped).cloned() {
-                let (key, table) = (key.name.clone(), child.to_string());
+                let key = key.name.clone();
+                let table = child.to_string();
                 return Err(DdlError::ColumnInForeignKey { column, key, table });
             }
         }
@@ -212,7 +215,8 @@ impl<'a> KeyRewrite<'a> {
     }
 
     fn add_keys(&mut self, rule: Option<&Rule>) -> Result<(), DdlError> {
-        let (statement, mut decided) = (self.statement, Vec::new());
+        let statement = self.statement;
+        let mut decided = Vec::new();
         for added in &statement.clauses.added {
             let key = foreign_key(&self.table.name, added, statement.mariadb);
             let predicted = rule.map(|rule| self.sharded(rule, &key));
@@ -259,7 +263,8 @@ impl<'a> KeyRewrite<'a> {
         else {
             return None;
         };
-        let (catalog, mut table) = (self.statement.catalog, self.table.clone());
+        let catalog = self.statement.catalog;
+        let mut table = self.table.clone();
         let definition = Arc::make_mut(&mut table.definition);
         let parent = catalog.tables.get(&key.table);
         let of_parent = parent
@@ -312,7 +317,8 @@ impl<'a> KeyRewrite<'a> {
     }
 
     fn invalid(&self, key: &ForeignKey, why: String) -> DdlError {
-        let (key, table) = (key.name.clone(), self.table.name.to_string());
+        let key = key.name.clone();
+        let table = self.table.name.to_string();
         DdlError::InvalidForeignKey { key, table, why }
     }
 
@@ -469,10 +475,8 @@ fn placed_alone(columns: &[String]) -> Option<Placement> {
         name: name.clone(),
         kind: KeyType::Integer { min: 0, max: 0 },
     };
-    let (key, function) = (
-        columns.iter().map(column),
-        Function::even_hash(&[ShardId(0)]),
-    );
+    let key = columns.iter().map(column);
+    let function = Function::even_hash(&[ShardId(0)]);
     let sharding = Sharding::new(key.collect(), function, GroupId(0)).ok()?;
     Some(Placement::Sharded(Box::new(sharding)))
 }

@@ -20,7 +20,8 @@ pub fn constraint(key: &ForeignKey, database: Option<&str>) -> String {
     } else {
         key.table.quoted()
     };
-    let (columns, referred) = (column_list(&key.columns), column_list(&key.referred));
+    let columns = column_list(&key.columns);
+    let referred = column_list(&key.referred);
     let mut sql = format!("FOREIGN KEY ({columns}) REFERENCES {parent} ({referred})");
     if !key.name.is_empty() {
         sql = format!("CONSTRAINT {} {sql}", quote_name(&key.name));
@@ -46,14 +47,16 @@ pub(crate) fn parent_key(columns: &[String]) -> String {
 
 /// Builds the statement that gives a table the unique key that a colocated foreign key references.
 pub fn add_parent_key(table: &TableName, key: &UniqueKey) -> String {
-    let (table, key) = (table.quoted(), parent_key(&key.columns));
+    let table = table.quoted();
+    let key = parent_key(&key.columns);
     format!("ALTER TABLE {table} ADD {key}")
 }
 
 /// Builds the statements that declare a table's key again, so that the sharding rules apply to it. A server
 /// cannot replace a key by one of the same name in one statement.
 pub fn redeclare(table: &TableName, key: &ForeignKey, stays_enforced: bool) -> Vec<String> {
-    let (table, name) = (table.quoted(), quote_name(&key.name));
+    let table = table.quoted();
+    let name = quote_name(&key.name);
     let drop = format!("ALTER TABLE {table} DROP FOREIGN KEY {name}");
     let add = format!("ADD {}", constraint(key, None));
     if stays_enforced {
@@ -65,7 +68,8 @@ pub fn redeclare(table: &TableName, key: &ForeignKey, stays_enforced: bool) -> V
 
 /// Returns the indexes in SHOW CREATE TABLE output, and the byte offset after its last definition.
 pub fn indexes_of(create: &str) -> Option<(Vec<DeclaredIndex>, usize)> {
-    let (text, mode) = (create.as_bytes(), LexMode::default());
+    let text = create.as_bytes();
+    let mode = LexMode::default();
     let ansi_quotes = create.starts_with("CREATE TABLE \"");
     let mode = LexMode {
         ansi_quotes,

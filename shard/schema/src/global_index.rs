@@ -170,7 +170,8 @@ fn create_sql(name: &TableName, definition: &TableDefinition, key_columns: usize
         let charset = charset_of(&c.collation);
         let collation = charset.map(|set| format!(" CHARACTER SET {set} COLLATE {}", c.collation));
         let default = c.default.as_ref().map(|value| format!(" DEFAULT {value}"));
-        let (collation, default) = (collation.unwrap_or_default(), default.unwrap_or_default());
+        let collation = collation.unwrap_or_default();
+        let default = default.unwrap_or_default();
         format!(
             "{} {}{collation} NOT NULL{default}",
             quote_name(&c.name),

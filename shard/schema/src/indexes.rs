@@ -9,7 +9,8 @@ pub fn indexes(create: &str, flavor: Flavor) -> Vec<(String, String)> {
     let Ok(lexed) = Lexed::new(create.as_bytes(), LexMode::default(), flavor) else {
         return Vec::new();
     };
-    let (text, tokens) = (create, &lexed.tokens[..]);
+    let text = create;
+    let tokens = &lexed.tokens[..];
     let d = Definition { text, tokens };
     let index = |item: &Range<usize>| {
         let is_off = |at| d.is_word(at, "INVISIBLE") || d.is_word(at, "IGNORED");

@@ -181,7 +181,8 @@ mod tests {
         assert_eq!(kind("int"), int(-(1 << 31), (1 << 31) - 1));
         assert_eq!(kind("int(10) unsigned zerofill"), int(0, (1 << 32) - 1));
         assert_eq!(kind("bigint unsigned"), int(0, (1 << 64) - 1));
-        let (precision, scale) = (10, 2);
+        let precision = 10;
+        let scale = 2;
         assert_eq!(
             kind("decimal(10,2)"),
             Ok(KeyType::Decimal { precision, scale })

@@ -35,7 +35,8 @@ pub fn with_backticks(create: String) -> String {
 
 /// Rewrites the string literals of a backtick-quoted definition for a session with the given mode.
 pub fn for_mode(definition: &str, mode: LexMode) -> String {
-    let (text, shown) = (definition.as_bytes(), LexMode::default());
+    let text = definition.as_bytes();
+    let shown = LexMode::default();
     if !mode.no_backslash_escapes {
         return definition.to_string();
     }

@@ -112,10 +112,8 @@ pub async fn referencing_foreign_keys(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Vec<String>, ShardError> {
-    let (db, table) = (
-        quote_string(&name.database, false),
-        quote_string(&name.table, false),
-    );
+    let db = quote_string(&name.database, false);
+    let table = quote_string(&name.table, false);
     let sql = format!(
         "SELECT CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS \
          WHERE UNIQUE_CONSTRAINT_SCHEMA = {db} AND REFERENCED_TABLE_NAME = {table} \
@@ -158,10 +156,8 @@ pub async fn own_foreign_keys(
             .engine_values(EngineCommand::ForeignKeys, &[&name.database, &name.table])
             .await;
     }
-    let (db, table) = (
-        quote_string(&name.database, false),
-        quote_string(&name.table, false),
-    );
+    let db = quote_string(&name.database, false);
+    let table = quote_string(&name.table, false);
     let sql = format!(
         "SELECT CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS \
          WHERE CONSTRAINT_SCHEMA = {db} AND TABLE_NAME = {table}"
@@ -172,10 +168,8 @@ pub async fn own_foreign_keys(
 
 /// Returns a table's comment; empty if there is no such table.
 pub async fn table_comment(conn: &mut ServerConn, name: &TableName) -> Result<String, ShardError> {
-    let (db, table) = (
-        quote_string(&name.database, false),
-        quote_string(&name.table, false),
-    );
+    let db = quote_string(&name.database, false);
+    let table = quote_string(&name.table, false);
     let sql = format!(
         "SELECT TABLE_COMMENT FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA = {db} AND TABLE_NAME = {table}"

@@ -96,7 +96,8 @@ fn key(d: &Definition<'_>, item: Range<usize>) -> Key {
 /// Returns `None` if data may have been lost (a column was dropped, or changed to a type that rounds) or no
 /// clause is known. Columns with the same name in both definitions must be the same column.
 pub fn reverse(before: &str, after: &str, flavor: Flavor) -> Option<String> {
-    let (before, after) = (Parts::of(before, flavor)?, Parts::of(after, flavor)?);
+    let before = Parts::of(before, flavor)?;
+    let after = Parts::of(after, flavor)?;
     let lacks = |parts: &Parts, key: &Key| parts.keys.iter().all(|k| k.text != key.text);
     let mut clauses = Vec::new();
     for key in after.keys.iter().filter(|k| lacks(&before, k)) {

@@ -41,7 +41,8 @@ pub struct RoutineSync<'a> {
 }
 
 fn unavailable(catalog: &Catalog, shard: ShardId, why: &str) -> ShardError {
-    let (shard, why) = (catalog.shard_name(shard).to_string(), why.to_string());
+    let shard = catalog.shard_name(shard).to_string();
+    let why = why.to_string();
     AvailabilityError::Unreachable { shard, why }.into()
 }
 
@@ -189,10 +190,8 @@ impl<'a> RoutineSync<'a> {
         shard: ShardId,
         database: &str,
     ) -> Result<Vec<StoredObject>, ShardError> {
-        let (flavor, scope) = (
-            self.flavor(shard).await?,
-            SearchScope::Databases(BTreeMap::new()),
-        );
+        let flavor = self.flavor(shard).await?;
+        let scope = SearchScope::Databases(BTreeMap::new());
         let mut found = search(self.conn(shard).await?, "execute", &scope).await?;
         found.retain(|object| {
             (object.kind == "procedure" && object.name.database == database)
@@ -336,10 +335,8 @@ pub fn privileges_of(definer: &Definer) -> DefinerPrivileges {
 
 /// The routines that a definition may call.
 pub fn callees(id: &RoutineId, definition: &RoutineDefinition, flavor: Flavor) -> Vec<RoutineId> {
-    let (text, mode) = (
-        definition.create.as_bytes(),
-        LexMode::from_sql_mode(&definition.sql_mode),
-    );
+    let text = definition.create.as_bytes();
+    let mode = LexMode::from_sql_mode(&definition.sql_mode);
     let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
     let all = calls((text, &tokens), Some(&id.name.database), (flavor, mode));
     all.into_iter().map(|call| call.id).collect()
@@ -370,14 +367,13 @@ fn definer_clause(
     definition: &RoutineDefinition,
     flavor: Flavor,
 ) -> Option<(std::ops::Range<usize>, String, String)> {
-    let (text, mode) = (
-        definition.create.as_bytes(),
-        LexMode::from_sql_mode(&definition.sql_mode),
-    );
+    let text = definition.create.as_bytes();
+    let mode = LexMode::from_sql_mode(&definition.sql_mode);
     let lexed = Lexed::new(text, mode, flavor).ok()?;
     let mut c = Cursor::new(text, &lexed.tokens, mode);
     (c.eat_all(&["CREATE", "DEFINER"]) && c.eat_op(Op::Eq)).then_some(())?;
-    let (start, user) = (c.position(), c.name_or_string()?);
+    let start = c.position();
+    let user = c.name_or_string()?;
     let host = c.next().and_then(|t| c.bytes(t).strip_prefix(b"@"))?;
     let host = String::from_utf8_lossy(host)
         .trim_matches(['`', '"'])

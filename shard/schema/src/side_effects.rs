@@ -254,7 +254,8 @@ mod tests {
 
     #[test]
     fn triggers_on_sharded_tables_are_limited_to_their_row() {
-        let (hash, single) = (sharded("id"), Placement::Single(ShardId(1)));
+        let hash = sharded("id");
+        let single = Placement::Single(ShardId(1));
         assert_eq!(of_trigger(&single, None), None);
         let sets = |c: &str| TriggerAnalysis {
             sets: vec![c.to_string()],

@@ -43,7 +43,8 @@ pub fn staging_table(
         auto_increment: None,
         is_transactional: (end..tokens.len()).any(|at| d.is_word(at, "INNODB")),
     };
-    let (mut parts, mut names) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut names = Vec::new();
     for item in items.iter().filter(|i| d.is_column(i)) {
         let name = d.name(item.start).ok_or("a column has no name")?;
         parts.push(column(&d, item, &name, change, &mut out)?);
@@ -99,7 +100,8 @@ fn column(
 ) -> Result<String, String> {
     let is = |at: usize, word| at < item.end && d.is_word(at, word);
     let mut text = String::new();
-    let (mut from, mut is_computed) = (item.start, false);
+    let mut from = item.start;
+    let mut is_computed = false;
     let auto = item.clone().any(|t| is(t, "AUTO_INCREMENT"));
     for at in item.clone() {
         if is(at, "GENERATED") && is(at + 3, "ROW") {

@@ -86,7 +86,8 @@ pub fn temp_table_for_table(
     let retained = d.retained_columns(&items, keeps);
     let mut columns = Vec::new();
     // Each column definition as it is, and without AUTO_INCREMENT.
-    let (mut parts, mut without_auto_increment) = (Vec::new(), Vec::new());
+    let mut parts = Vec::new();
+    let mut without_auto_increment = Vec::new();
     for item in items.iter().filter(|i| d.is_column(i)) {
         let name = d.name(item.start).ok_or("a column has no name")?;
         if retained.contains(&name) {
@@ -106,7 +107,8 @@ pub fn temp_table_for_table(
             parts[n] = without_auto_increment[n].clone();
         }
     }
-    let (name, options) = (quote_qualified(database, table), d.options(end)?);
+    let name = quote_qualified(database, table);
+    let options = d.options(end)?;
     let create = |parts: &[String], engine: &str| {
         format!(
             "CREATE TEMPORARY TABLE {name} ({}) ENGINE={engine}{options}",
@@ -179,7 +181,9 @@ impl Definition<'_> {
     /// token that follows them.
     pub(crate) fn items(&self) -> Option<(Vec<Range<usize>>, usize)> {
         let open = (0..self.tokens.len()).find(|i| self.is_op(*i, Op::LParen))?;
-        let (mut depth, mut start, mut out) = (0usize, open + 1, Vec::new());
+        let mut depth = 0usize;
+        let mut start = open + 1;
+        let mut out = Vec::new();
         for i in open + 1..self.tokens.len() {
             match self.tokens[i].kind {
                 TokenKind::Op(Op::LParen) => depth += 1,

@@ -45,7 +45,8 @@ impl CollationMap {
     pub fn new(pairs: &BTreeMap<String, String>) -> Result<CollationMap, CharsetMismatch> {
         let mut out = CollationMap::default();
         for (from, to) in pairs {
-            let (from, to) = (normalize_collation(from), normalize_collation(to));
+            let from = normalize_collation(from);
+            let to = normalize_collation(to);
             if charset_of(&from).is_none() || charset_of(&from) != charset_of(&to) {
                 return Err(CharsetMismatch(from, to));
             }
@@ -97,7 +98,8 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMa
     }
     let primary = table.unique_keys.iter().find(|k| k.name == "PRIMARY");
     for c in &table.columns {
-        let (column, kind) = (&c.name, c.base_type());
+        let column = &c.name;
+        let kind = c.base_type();
         if SPATIAL.contains(&kind) {
             out.push(format!(
                 "{name}.{column} is of type {kind}, whose coordinates MySQL and MariaDB interpret \
@@ -119,7 +121,8 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMa
             && kind != "enum"
             && normalize_collation(wanted) != normalize_collation(&c.collation)
         {
-            let (data_type, null) = (&c.data_type, if c.nullable { "" } else { " NOT NULL" });
+            let data_type = &c.data_type;
+            let null = if c.nullable { "" } else { " NOT NULL" };
             out.push(format!(
                 "{name}.{column} is in a primary or foreign key, so its collation cannot change during the \
                  move: first give it one that both servers have, e.g. ALTER TABLE {name} MODIFY {column} \
@@ -132,7 +135,8 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMa
 
 /// Returns the column type without a display width that has no effect, which MySQL no longer shows.
 fn without_width(c: &Column) -> String {
-    let (kind, whole) = (c.base_type(), &c.data_type);
+    let kind = c.base_type();
+    let whole = &c.data_type;
     let has_width = kind.ends_with("int") && !whole.contains("zerofill") || whole == "year(4)";
     match whole.split_once(')').filter(|_| has_width) {
         Some((_, rest)) => format!("{kind}{rest}"),
@@ -209,7 +213,8 @@ mod tests {
             (("char(2)", "utf8_bin"), ("char(2)", "utf8mb3_bin"), true),
             (("char(2)", "utf8_bin"), ("char(2)", "utf8mb4_bin"), false),
         ] {
-            let (b, a) = (table(before.0, before.1), table(after.0, after.1));
+            let b = table(before.0, before.1);
+            let a = table(after.0, after.1);
             let found = mismatches(&b, &a, &CollationMap::default());
             assert_eq!(found.is_empty(), is_same, "{before:?} {found:?}");
         }

@@ -89,7 +89,8 @@ impl Body<'_> {
     }
 
     fn effects_at(&self, at: usize) -> Option<Effects> {
-        let (t, next) = (*self.tokens.get(at)?, self.tokens.get(at + 1)?);
+        let t = *self.tokens.get(at)?;
+        let next = self.tokens.get(at + 1)?;
         if next.kind != TokenKind::Op(Op::LParen) || next.start as usize != t.range().end {
             return None;
         }

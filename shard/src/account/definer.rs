@@ -256,7 +256,8 @@ impl ManagementConn {
         let sql = format!("SELECT User FROM mysql.user WHERE Host = '{DROPPED_HOST}'");
         for user in self.column(&sql).await? {
             if exists(&user) {
-                let (marker, from_config) = (dropped_marker(&user), false);
+                let marker = dropped_marker(&user);
+                let from_config = false;
                 let definer = Definer { user, from_config };
                 self.put_definer(&definer, &Grants::default()).await?;
                 self.conn

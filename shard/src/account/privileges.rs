@@ -214,10 +214,8 @@ mod tests {
 
     #[test]
     fn accounts_get_least_privileges() {
-        let (shop, table) = (
-            GrantLevel::Database("shop".into()),
-            GrantLevel::Table(TableName::new("shop", "t")),
-        );
+        let shop = GrantLevel::Database("shop".into());
+        let table = GrantLevel::Table(TableName::new("shop", "t"));
         let of = |id, level: &GrantLevel, text: &str| {
             let grants = Grants::from_iter([(level.clone(), text.parse().unwrap())]);
             server_grants(id, &grants, &["shop".to_string()].into())

@@ -50,7 +50,8 @@ impl AccountRegistry {
         }
         let n = known.next;
         known.next += 1;
-        let (id, set) = (AccountId::of_set(n), Arc::new(set.clone()));
+        let id = AccountId::of_set(n);
+        let set = Arc::new(set.clone());
         known.ids.insert((*set).clone(), id);
         let used = Instant::now();
         known.sets.insert(n, Entry { set, used });
@@ -212,7 +213,8 @@ mod tests {
 
     #[test]
     fn credentials_of_dropped_accounts_are_removed() {
-        let (logins, id) = (AccountsOnShard::default(), AccountId::of_set);
+        let logins = AccountsOnShard::default();
+        let id = AccountId::of_set;
         for n in 0..3 {
             logins.put(id(n), ("u".into(), "p".into()));
         }
@@ -224,8 +226,10 @@ mod tests {
     #[test]
     fn unused_sets_are_retired_and_ids_not_reused() {
         let book = AccountRegistry::default();
-        let (all, none) = (Grants::everything(), Grants::default());
-        let (old_all, old_none) = (book.account_of(&all), book.account_of(&none));
+        let all = Grants::everything();
+        let none = Grants::default();
+        let old_all = book.account_of(&all);
+        let old_none = book.account_of(&none);
         book.retire(Duration::from_secs(60), |_| false);
         assert_eq!(book.all().len(), 2);
         book.retire(Duration::ZERO, |set| *set == all.for_shards());

@@ -19,10 +19,8 @@ impl ServerConn {
         }
         let differs = |c: String| format!("UNIX_TIMESTAMP({c}) <> UNIX_TIMESTAMP(CONCAT({c}))");
         let any = Vec::from_iter(columns.iter().map(|c| differs(quote_name(c)))).join(" OR ");
-        let (table, number) = (
-            quote_qualified(&table.database, &table.table),
-            quote_name(number),
-        );
+        let table = quote_qualified(&table.database, &table.table);
+        let number = quote_name(number);
         let sql = format!("SELECT 1 FROM {table} WHERE {number} > {above} AND ({any}) LIMIT 1");
         Ok(!self.rows_of(&sql).await?.is_empty())
     }

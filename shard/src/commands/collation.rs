@@ -37,7 +37,8 @@ impl ServerConn {
         {
             return Ok(());
         }
-        let (name, collation) = (quote_name(name), quote_name(collation));
+        let name = quote_name(name);
+        let collation = quote_name(collation);
         self.run_internal_write(&format!("ALTER DATABASE {name} COLLATE {collation}"))
             .await
             .map(drop)

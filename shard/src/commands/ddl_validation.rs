@@ -66,7 +66,8 @@ impl ServerConn {
         if keys.iter().any(|k| k.name == "PRIMARY") || !words.any(is_key) {
             parts.push(format!("{} INT PRIMARY KEY", quote_name(COPY)));
         }
-        let (copy, parts) = (quote_qualified(&name.database, COPY), parts.join(", "));
+        let copy = quote_qualified(&name.database, COPY);
+        let parts = parts.join(", ");
         self.create_internal_table(&format!(
             "CREATE TEMPORARY TABLE {copy} ({parts}) COLLATE {collation}"
         ))
@@ -135,7 +136,8 @@ impl ServerConn {
         (table, column): (&TableName, &str),
         zero_is_value: bool,
     ) -> Result<bool, ShardError> {
-        let (table, column) = (table.quoted(), quote_name(column));
+        let table = table.quoted();
+        let column = quote_name(column);
         let zero = if zero_is_value {
             String::new()
         } else {
@@ -166,7 +168,8 @@ impl ServerConn {
         if self.logs_temporary_tables().await? || self.rows_of(&is_small).await?.is_empty() {
             return Ok(false);
         }
-        let (copy, name) = (quote_qualified(&name.database, COPY), name.quoted());
+        let copy = quote_qualified(&name.database, COPY);
+        let name = name.quoted();
         let columns = table.definition.columns.iter();
         let stored = columns.filter(|c| c.generated.is_none());
         let columns = quote_names(stored.map(|c| &c.name));

@@ -81,7 +81,8 @@ impl ServerConn {
         };
         let hex = |name: &str| String::from_iter(name.bytes().map(|b| format!("{b:02x}")));
         // Hex literals are independent of NO_BACKSLASH_ESCAPES.
-        let (database, name) = (hex(&view.database), hex(&view.table));
+        let database = hex(&view.database);
+        let name = hex(&view.table);
         let sql = format!(
             "SELECT MIN({merged}) FROM information_schema.VIEWS \
              WHERE TABLE_SCHEMA = _utf8mb4 x'{database}' AND TABLE_NAME = _utf8mb4 x'{name}' LIMIT 1"

@@ -108,7 +108,8 @@ impl ServerConn {
         arguments: &[impl AsRef<str>],
     ) -> Result<Vec<Vec<String>>, ShardError> {
         self.confirm().await?;
-        let (mut payload, mut packet) = (vec![COM_ENGINE, command as u8], Vec::new());
+        let mut payload = vec![COM_ENGINE, command as u8];
+        let mut packet = Vec::new();
         for argument in arguments {
             payload.push(0);
             payload.extend(argument.as_ref().as_bytes());

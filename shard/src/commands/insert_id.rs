@@ -32,10 +32,8 @@ impl ServerConn {
         column: &str,
         ids: &[u64],
     ) -> Result<Option<u64>, ShardError> {
-        let (table, id) = (
-            quote_qualified(&table.database, &table.table),
-            quote_name(column),
-        );
+        let table = quote_qualified(&table.database, &table.table);
+        let id = quote_name(column);
         let list = ids.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
         let sql = format!("SELECT MIN({id}) FROM {table} WHERE {id} IN ({list}) LIMIT 1");
         Ok(self.run_internal(&sql).await?.number())

@@ -50,7 +50,8 @@ impl ServerConn {
                  THEN SIGNAL SQLSTATE '45000'; END IF; {sql}; END"
             );
         }
-        let (limit, until) = (self.timeouts().kill(), Instant::now() + RETRY_FOR);
+        let limit = self.timeouts().kill();
+        let until = Instant::now() + RETRY_FOR;
         loop {
             let result = self.run_within(&sql, limit).await;
             let Err(ShardError::Server { err, .. }) = &result else {

@@ -57,7 +57,8 @@ impl ServerConn {
         let exists = |value: &Vec<String>| {
             let pairs = columns.iter().zip(value);
             let equal = Vec::from_iter(pairs.map(|(c, v)| format!("{} = {v}", quote_name(c))));
-            let (table, condition) = (table.quoted(), equal.join(" AND "));
+            let table = table.quoted();
+            let condition = equal.join(" AND ");
             format!("EXISTS (SELECT 1 FROM {table} WHERE {condition}) AS found")
         };
         let mut missing = Vec::new();

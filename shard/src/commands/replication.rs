@@ -55,10 +55,8 @@ impl ServerConn {
         if is_writable {
             return Ok(());
         }
-        let (shard, why) = (
-            self.shard.to_string(),
-            "its server is read-only".to_string(),
-        );
+        let shard = self.shard.to_string();
+        let why = "its server is read-only".to_string();
         Err(AvailabilityError::Unreachable { shard, why }.into())
     }
 

@@ -67,10 +67,8 @@ impl ServerConn {
             .filter(|_| self.has_roles);
         let changes_role = role != self.role.as_deref().filter(|_| !is_reset);
         if changes_role {
-            let (sql, role) = (
-                format!("SET ROLE {}", role.unwrap_or("NONE")),
-                role.map(Rc::from),
-            );
+            let sql = format!("SET ROLE {}", role.unwrap_or("NONE"));
+            let role = role.map(Rc::from);
             self.plan(Section::Request, &sql, Effect::Role(role));
         }
         if is_lost || changes_role && self.loses_privileges_with_role() {
@@ -111,7 +109,8 @@ impl ServerConn {
 
     /// Plans a USE of the current database, which makes the server reload the privileges on it.
     fn plan_use_again(&mut self) {
-        let (mut database, mut settings) = (self.database.clone(), self.settings.clone());
+        let mut database = self.database.clone();
+        let mut settings = self.settings.clone();
         for effect in self.planned_effects(Section::Session) {
             match effect {
                 Effect::Database(planned) => database = Some(planned.clone()),

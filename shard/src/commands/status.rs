@@ -136,7 +136,8 @@ fn combined(
     if let (Ok(a), Ok(b)) = (a.parse(), b.parse()) {
         return Some(whole(a, b).to_string());
     }
-    let (x, y): (f64, f64) = (a.parse().ok()?, b.parse().ok()?);
+    let x: f64 = a.parse().ok()?;
+    let y: f64 = b.parse().ok()?;
     let digits = a.split_once('.').map_or(0, |(_, digits)| digits.len());
     Some(format!("{:.digits$}", fraction(x, y)))
 }

@@ -107,7 +107,9 @@ async fn user_variables_where(
     let mut out = Vec::new();
     for (name, column) in names.iter().zip(columns.iter().step_by(3)) {
         let mut next = || cells.next().flatten();
-        let (value, hex, collation) = (next(), next(), next());
+        let value = next();
+        let hex = next();
+        let collation = next();
         let literal = user_literal(value, hex, collation, column);
         out.push((format!("@{name}"), literal));
     }

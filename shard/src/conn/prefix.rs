@@ -168,7 +168,8 @@ impl ServerConn {
         if self.due.is_empty() {
             return Ok(());
         }
-        let (liveness, limit) = (self.liveness(), self.timeouts.own());
+        let liveness = self.liveness();
+        let limit = self.timeouts.own();
         let responses = async {
             poll_fn(|cx| self.poll_flush(cx)).await?;
             poll_fn(|cx| self.poll_due(cx)).await
@@ -181,7 +182,8 @@ impl ServerConn {
 
     /// Waits for the pending prefix responses, so that a KILL cannot hit a prefix. Uses the KILL timeout.
     pub async fn wait_for_prefixes(&mut self) -> Result<(), ShardError> {
-        let (liveness, limit) = (self.liveness(), self.timeouts.kill());
+        let liveness = self.liveness();
+        let limit = self.timeouts.kill();
         let outcome = wait_while_live(liveness, Some(limit), poll_fn(|cx| self.poll_due(cx))).await;
         outcome.unwrap_or_else(|why| Err(self.aborted(why)))?;
         self.carry_is_unread = !self.carry.is_empty();
@@ -266,8 +268,14 @@ impl ServerConn {
         self.note_transaction_status(status);
         match effect {
             Effect::Settings(settings) => self.settings = settings,
-            Effect::Database(database) => (self.database, self.needs_use) = (Some(database), false),
-            Effect::PrivilegesLost => (self.role, self.needs_use) = (None, true),
+            Effect::Database(database) => {
+                self.database = Some(database);
+                self.needs_use = false;
+            }
+            Effect::PrivilegesLost => {
+                self.role = None;
+                self.needs_use = true;
+            }
             Effect::Role(role) => self.role = role,
             Effect::Clock(is_set) => self.clock_is_set = is_set,
             Effect::Branch(xid) => self.begun = TransactionKind::Xa(xid),

@@ -35,7 +35,8 @@ impl ServerConn {
     ) -> Result<(), ShardError> {
         self.confirm_required().await?;
         for (parameter, bytes) in long {
-            let (id, parameter) = (execution.id, *parameter);
+            let id = execution.id;
+            let parameter = *parameter;
             LongDataPiece {
                 id,
                 parameter,

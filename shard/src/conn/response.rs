@@ -216,7 +216,8 @@ impl ServerResponse {
         let (_, first, tail) = split_packet(rest)?;
         rest = tail;
         let n = wire::Reader::new(first).lenenc("column count")? as usize;
-        let (mut columns, mut rows) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut rows = Vec::new();
         while !rest.is_empty() {
             let (_, payload, tail) = split_packet(rest)?;
             rest = tail;

@@ -73,7 +73,8 @@ mod tests {
 
     #[test]
     fn account_is_busy_only_right_after_losing_a_connection() {
-        let (mut fairness, now) = (Fairness::new(Duration::from_secs(1)), Instant::now());
+        let mut fairness = Fairness::new(Duration::from_secs(1));
+        let now = Instant::now();
         let class = ConnClass::default();
         let other = ConnClass {
             found_rows: true,
@@ -86,7 +87,8 @@ mod tests {
 
     #[test]
     fn deferral_ends_by_lease_count_or_time() {
-        let (mut fairness, now) = (Fairness::new(Duration::from_secs(1)), Instant::now());
+        let mut fairness = Fairness::new(Duration::from_secs(1));
+        let now = Instant::now();
         assert!(
             fairness.end_deferral(now, now),
             "the first login is not deferred"

@@ -142,9 +142,11 @@ impl Slots {
         if own.is_some() || !self.is_full() {
             return Some(own);
         }
-        let (now, since) = (Instant::now(), self.idle.iter().map(|c| c.idle_since));
+        let now = Instant::now();
+        let since = self.idle.iter().map(|c| c.idle_since);
         let at = eviction_victim(since, now)?;
-        let (class, since) = (self.idle[at].class, self.idle[at].idle_since);
+        let class = self.idle[at].class;
+        let since = self.idle[at].idle_since;
         if !is_unused(since, now) {
             if deferred(&mut self.fairness, now) {
                 return None;

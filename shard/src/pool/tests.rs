@@ -133,7 +133,8 @@ fn pipeline_converted_to_lease_frees_its_slot() {
 fn newest_connection_is_evicted_when_all_are_in_use() {
     let hour = Duration::from_secs(3600);
     // Use future times, so that no connection looks long idle however slowly the test runs.
-    let (now, later) = (Instant::now(), Instant::now() + hour);
+    let now = Instant::now();
+    let later = Instant::now() + hour;
     let in_use = [later, later + hour * 2, later + hour];
     assert_eq!(slots::eviction_victim(in_use.into_iter(), now), Some(1));
     let one_unused = [later, later + hour, now - Duration::from_secs(1)];

@@ -26,7 +26,8 @@ fn digest(n: u64) -> Rc<Digest> {
 }
 
 fn interval(digests: &[Rc<Digest>], at_s: u64, length_s: u64) -> Interval {
-    let (mut table, mut random) = (DigestTable::new(1 << 30), at_s);
+    let mut table = DigestTable::new(1 << 30);
+    let mut random = at_s;
     for (n, digest) in (0..).zip(digests) {
         for _ in 0..if length_s == HOUR_S { 100 } else { 20 } {
             random = random
@@ -50,7 +51,8 @@ fn interval(digests: &[Rc<Digest>], at_s: u64, length_s: u64) -> Interval {
     digests
         .iter()
         .for_each(|d| interval.summary.stats.merge(&d.stats));
-    (interval.digests, interval.summary.recorded_ms) = (digests, length_s * 1_000);
+    interval.digests = digests;
+    interval.summary.recorded_ms = length_s * 1_000;
     interval
 }
 
@@ -73,7 +75,8 @@ fn main() {
     let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let digests = Vec::from_iter((0..DIGESTS).map(digest));
     let mut at_s = (now_s - DAYS * DAY_S) / HOUR_S * HOUR_S;
-    let (mut rollups, mut largest) = (Rollups::open(config.clone(), at_s), 0);
+    let mut rollups = Rollups::open(config.clone(), at_s);
+    let mut largest = 0;
     while at_s <= now_s {
         let length_s = if at_s + DAYS_BY_MINUTE * DAY_S < now_s {
             HOUR_S

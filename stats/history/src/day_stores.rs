@@ -147,7 +147,8 @@ impl DayStores {
         id: StoreId,
         work: impl FnOnce(&sled::Db) -> sled::Result<T>,
     ) -> Result<T, StoreError> {
-        let (path, known) = (self.path(id), self.open.remove(&id));
+        let path = self.path(id);
+        let known = self.open.remove(&id);
         // A deleted store would still accept writes.
         let known = known.filter(|_| path.exists());
         // sled panics on some kinds of damage.

@@ -81,7 +81,8 @@ impl Key {
 
     /// The prefix of the keys of the record's chunks. The records that one query reads are adjacent.
     pub(crate) fn bytes(self) -> Vec<u8> {
-        let (length, start) = (self.length_s.to_be_bytes(), self.start_s.to_be_bytes());
+        let length = self.length_s.to_be_bytes();
+        let start = self.start_s.to_be_bytes();
         [&[FORMAT, self.part as u8][..], &length, &start].concat()
     }
 }

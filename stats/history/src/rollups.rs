@@ -51,7 +51,8 @@ impl Rollups {
         let start_s = self.storage.last_day(now_s)? * DAY_S;
         let minutes = (0..DAY_S / MINUTE_S).map(|n| start_s + n * MINUTE_S);
         let mut newest_first = minutes.rev().filter(|at_s| *at_s <= now_s);
-        let (parts, load) = ([Part::Summary], Selection::Load);
+        let parts = [Part::Summary];
+        let load = Selection::Load;
         newest_first.find(|at_s| self.storage.read(period(0, *at_s), &parts, &load).is_some())
     }
 
@@ -61,8 +62,8 @@ impl Rollups {
         let mut read = |period| self.storage.read(period, &Part::ALL, &Selection::Digests);
         self.open[0] = read(period(0, at_s)).unwrap_or_default();
         for level in 1..RESOLUTIONS_S.len() {
-            let ((start_s, length_s), (current_s, step_s)) =
-                (period(level, at_s), period(level - 1, at_s));
+            let (start_s, length_s) = period(level, at_s);
+            let (current_s, step_s) = period(level - 1, at_s);
             let mut interval = Interval::default();
             let starts = (start_s..start_s + length_s).step_by(step_s as usize);
             let parts = starts
@@ -133,7 +134,8 @@ impl Rollups {
 
     /// Rounds a range to the intervals that are stored, and chooses the finest step that all of it has.
     fn resolve(&mut self, asked: TimeRange, points_max: u64) -> (TimeRange, u64) {
-        let (mut range, hours) = (asked.rounded(MINUTE_S), asked.rounded(HOUR_S));
+        let mut range = asked.rounded(MINUTE_S);
+        let hours = asked.rounded(HOUR_S);
         if range.from_s != hours.from_s && self.is_downsampled(range.from_s) {
             range.from_s = hours.from_s;
         }

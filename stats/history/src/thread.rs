@@ -68,10 +68,8 @@ impl Server {
     fn start(config: HistoryConfig, now_s: u64) -> Self {
         let (requests, receiver) = sync_channel(WAITING_MAX);
         let busy_since = BusySince::new(Mutex::new(Some(Instant::now())));
-        let (thread, own) = (
-            std::thread::Builder::new().name("history".to_string()),
-            busy_since.clone(),
-        );
+        let thread = std::thread::Builder::new().name("history".to_string());
+        let own = busy_since.clone();
         if let Err(error) =
             thread.spawn(move || serve(Rollups::open(config, now_s), receiver, &own))
         {

@@ -54,16 +54,15 @@ fn one_statement() -> Interval {
         digests: table.take(|_| String::new()).digests,
         ..Default::default()
     };
-    (
-        interval.summary.stats.totals.count,
-        interval.summary.recorded_ms,
-    ) = (1, 1);
+    interval.summary.stats.totals.count = 1;
+    interval.summary.recorded_ms = 1;
     interval
 }
 
 /// Queries a range, and checks that totals, digests and series agree with the times in `sent`.
 fn check(rollups: &mut Rollups, (from_s, to_s): (u64, u64), sent: &[u64]) -> HistoryReport {
-    let (range, now_s) = (TimeRange { from_s, to_s }, *sent.last().unwrap());
+    let range = TimeRange { from_s, to_s };
+    let now_s = *sent.last().unwrap();
     let [load, digests] = [Selection::Load, Selection::Digests]
         .map(|selection| rollups.query(&HistoryQuery { range, selection }, now_s));
     let expected = sent
@@ -95,7 +94,10 @@ fn fill(rollups: &mut Rollups, days: u64) -> Vec<u64> {
 
 #[test]
 fn random_ranges_count_exactly_across_restarts() {
-    let (dir, mut seed, mut now_s, mut sent) = (Dir::new("random"), 1, START_S, Vec::new());
+    let dir = Dir::new("random");
+    let mut seed = 1;
+    let mut now_s = START_S;
+    let mut sent = Vec::new();
     let mut rollups = dir.open(u64::MAX, now_s);
     while now_s < START_S + 3 * DAY_S - 3 * HOUR_S {
         let pause_max = [20, 300, 2 * HOUR_S][next(&mut seed, 3) as usize];
@@ -139,7 +141,8 @@ fn old_days_lose_their_minutes_first_and_then_expire() {
 
 #[test]
 fn a_damaged_store_costs_only_its_history() {
-    let (mut seed, mut set_aside) = (7, 0);
+    let mut seed = 7;
+    let mut set_aside = 0;
     for round in 0..12 {
         let dir = Dir::new("damage");
         let mut sent = fill(&mut dir.open(u64::MAX, START_S), 2);
@@ -199,7 +202,8 @@ fn a_clock_that_is_set_back_loses_nothing() {
 
 /// An interval that takes over 200 KiB even when compressed.
 fn with_large_record() -> Interval {
-    let (mut interval, mut seed) = (one_statement(), 3);
+    let mut interval = one_statement();
+    let mut seed = 3;
     interval.slow.push(SlowStatement {
         text: (0..300_000)
             .map(|_| char::from(32 + next(&mut seed, 90) as u8))

@@ -41,7 +41,8 @@ fn with_scan(s: &mut SlowStatement) {
 
 #[test]
 fn a_shard_is_blamed_only_for_the_same_work_without_locks() {
-    let (even, uneven) = (scatter([1_000, 990]), scatter([1_000, 3]));
+    let even = scatter([1_000, 990]);
+    let uneven = scatter([1_000, 3]);
     assert_eq!(cause(even, |_| ()), None);
     assert_eq!(cause(uneven.clone(), |_| ()), Some(SlowCause::SlowShard));
     assert_eq!(cause(uneven.clone(), |s| s.evidence = None), None);
@@ -64,7 +65,8 @@ fn the_cause_is_where_the_time_went() {
     let waits = |lock_us| {
         move |s: &mut SlowStatement| {
             let e = s.evidence.as_mut().unwrap();
-            (e.lock_us, e.executing_us) = (lock_us, 1_000_000 - lock_us);
+            e.lock_us = lock_us;
+            e.executing_us = 1_000_000 - lock_us;
             e.wait = Some(ObservedWait::default());
         }
     };
@@ -84,7 +86,8 @@ fn the_cause_is_where_the_time_went() {
 fn an_index_does_not_help_a_statement_that_returns_most_rows() {
     let mut s = scatter([1_000, 990]);
     with_scan(&mut s);
-    (s.rows_sent, s.bytes) = (18_000, 50 << 20);
+    s.rows_sent = 18_000;
+    s.bytes = 50 << 20;
     assert_eq!(cause(s.clone(), |_| ()), Some(SlowCause::LargeTransfer));
     // This size does not explain a minute.
     let slower = |s: &mut SlowStatement| (s.total_us, s.evidence) = (60_000_000, None);

@@ -35,7 +35,8 @@ impl<'a> PeriodComparison<'a> {
                 comparison.new.push(after);
                 continue;
             };
-            let (then, now) = (&before.stats.totals, &after.stats.totals);
+            let then = &before.stats.totals;
+            let now = &after.stats.totals;
             let growth_us = now.mean_us().saturating_sub(then.mean_us());
             if growth_us >= GROWTH_US_MIN.max(then.mean_us() / 2) {
                 comparison.regressed.push(Regression {

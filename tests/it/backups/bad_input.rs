@@ -101,7 +101,8 @@ async fn bad_requests_and_damaged_files_get_clear_errors() {
             "{more:?}: {text}"
         );
     };
-    let (with_key, nearest) = (["--key-file", &*key], "nearest usable restore point is 20");
+    let with_key = ["--key-file", &*key];
+    let nearest = "nearest usable restore point is 20";
     fails(target.port, &[], &["encrypted"]);
     fails(target.port, &["--key-file", &wrong], &["wrong key"]);
     fails(
@@ -116,10 +117,8 @@ async fn bad_requests_and_damaged_files_get_clear_errors() {
         .join("data")
         .join(names(&cluster).pop().unwrap());
     let dump = entries(last).into_iter().find(is_dump).unwrap();
-    let (mut bytes, name) = (
-        std::fs::read(&dump).unwrap(),
-        dump.file_name().unwrap().to_str().unwrap(),
-    );
+    let mut bytes = std::fs::read(&dump).unwrap();
+    let name = dump.file_name().unwrap().to_str().unwrap();
     bytes[40] ^= 1;
     std::fs::write(&dump, bytes).unwrap();
     refused(&cluster, &["backup", "verify"], name);

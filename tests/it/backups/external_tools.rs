@@ -28,7 +28,8 @@ async fn spawn(command: &mut Command, port: u16) -> Child {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn s3_holds_the_backup_and_the_archive() {
-    let (dir, port) = (TestDir::new("s3"), free_port());
+    let dir = TestDir::new("s3");
+    let port = free_port();
     std::fs::create_dir(dir.join("bucket")).unwrap();
     let mut minio =
         Command::new(std::env::var("SHARDWRIGHT_MINIO").expect("run make soak PARTS=backup"));
@@ -48,12 +49,11 @@ async fn s3_holds_the_backup_and_the_archive() {
         ("AWS_ACCESS_KEY_ID", "backup"),
         ("AWS_SECRET_ACCESS_KEY", S3_SECRET),
     ];
-    let (server, target) = (
-        BareServer::start("s3-source"),
-        BareServer::start("s3-target"),
-    );
+    let server = BareServer::start("s3-source");
+    let target = BareServer::start("s3-target");
     let source = Standalone::start(&[server.port], &environment);
-    let (mut c, location) = (source.connect().await, "s3://bucket/some/prefix");
+    let mut c = source.connect().await;
+    let location = "s3://bucket/some/prefix";
     fill(&mut c).await;
     let first = source.ctl(&["backup", "create", "--to", location, "--wait"]);
     source.ctl(&["backup", "create", "--wait"]);
@@ -103,10 +103,13 @@ async fn physical_backup_is_extracted_and_rolled_forward() {
         .as_str()
         .unwrap()
         .to_string();
-    let (mut ports, mut running) = (Vec::new(), Vec::new());
+    let mut ports = Vec::new();
+    let mut running = Vec::new();
     for shard in ["s1", "s2"] {
-        let (dir, port) = (TestDir::new("extracted"), free_port());
-        let (shardctl, at) = (shardctl().display().to_string(), dir.display());
+        let dir = TestDir::new("extracted");
+        let port = free_port();
+        let shardctl = shardctl().display().to_string();
+        let at = dir.display();
         let script = format!(
             "{shardctl} backup extract {name} {shard} --from {location} | mbstream -x -C {at} && \
              mariadb-backup --no-defaults --prepare --target-dir={at} && \

@@ -190,10 +190,8 @@ impl Standalone {
     /// Fills the schema, takes a backup with `method`, and archives the later changes. Returns the
     /// repository and the rows.
     pub async fn back_up(&self, method: &str) -> (String, Vec<String>) {
-        let (mut c, location) = (
-            self.connect().await,
-            self.dir.join("backups").display().to_string(),
-        );
+        let mut c = self.connect().await;
+        let location = self.dir.join("backups").display().to_string();
         fill(&mut c).await;
         let version: String = c.query_first("SELECT VERSION()").await.unwrap().unwrap();
         if method == "physical" && !version.contains("MariaDB") {

@@ -54,10 +54,12 @@ async fn restore_at(
     round: usize,
     mysql: Option<&Path>,
 ) -> BTreeSet<u64> {
-    let (dir, (user, password)) = (TestDir::new("restored"), MANAGER);
+    let dir = TestDir::new("restored");
+    let (user, password) = MANAGER;
     let servers = [0, 1].map(|n| Host::with_server(&dir, 30 + 3 * round + n, mysql));
     let mut proxy = Host::new(&dir, 32 + 3 * round);
-    let (address, at) = (&proxy.address, proxy.dir.display());
+    let address = &proxy.address;
+    let at = proxy.dir.display();
     let mut config = format!(
         "[proxy]\nlisten = '{address}:3306'\n[admin]\nlisten = '{address}:8080'\n[meta]\ndir = '{at}'\n\
          [[users]]\nname = '{user}'\npassword = {:?}\n",
@@ -169,12 +171,11 @@ pub async fn restore_repeatedly(restores: usize, mysql: Option<&Path>) {
         .await;
     archived(&cluster).await;
 
-    let (points, mut rng, undisturbed) = (
-        point_times(location).await,
-        Rng::new(now_ms()),
-        transfers.errors(),
-    );
-    let (first, last) = (points[0], points[points.len() - 1]);
+    let points = point_times(location).await;
+    let mut rng = Rng::new(now_ms());
+    let undisturbed = transfers.errors();
+    let first = points[0];
+    let last = points[points.len() - 1];
     let mut restored = Vec::new();
     for round in 0..restores {
         let ms = if round == 0 {

@@ -63,7 +63,8 @@ async fn quickstart_restores_a_time_before_a_table_was_dropped() {
             "HASH (id)",
         ],
     );
-    let (rows, time) = (contents(&mut c).await, archived_now(list).await);
+    let rows = contents(&mut c).await;
+    let time = archived_now(list).await;
     run(&mut c, &["DROP TABLE copied", "DELETE FROM keyless"]).await;
     archived_now(list).await;
     ctl_ok(&cluster, &["backup", "verify"]);

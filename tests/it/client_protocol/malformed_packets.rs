@@ -249,7 +249,8 @@ async fn field_list_and_set_option() {
 async fn row_count_after_commands_matches_a_single_server() {
     let (mut c, db) = crate::harness::cluster::database().await;
     c.query_drop("CREATE TABLE f (id INT)").await.unwrap();
-    let (init, used) = (format!("\x02{db}"), format!("\x03USE {db}"));
+    let init = format!("\x02{db}");
+    let used = format!("\x03USE {db}");
     // The expected values are those of MariaDB 10.11.
     for (command, packets, expected) in [
         (init.as_bytes(), 1, "0"),

@@ -58,7 +58,8 @@ impl Client {
     fn request(&mut self, what: &str, command: &[u8], is_cursor: bool) {
         self.raw.send(0, command);
         self.seq = 0;
-        let (mut shapes, mut status) = (Vec::new(), SERVER_MORE_RESULTS_EXISTS);
+        let mut shapes = Vec::new();
+        let mut status = SERVER_MORE_RESULTS_EXISTS;
         while status & SERVER_MORE_RESULTS_EXISTS != 0 {
             let first = self.packet();
             if first[0] == 0 {

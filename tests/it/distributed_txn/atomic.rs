@@ -150,7 +150,9 @@ async fn transaction_lost_after_a_response_is_reported_on_next_statement() {
     let mut c = connect_as(proxy.port, "app", "pw").await;
     c.query_drop("USE bank").await.unwrap();
     c.query_drop("BEGIN").await.unwrap();
-    let (text, after, action) = ("USER_VARIABLES", 0, FaultAction::LoseRequest);
+    let text = "USER_VARIABLES";
+    let after = 0;
+    let action = FaultAction::LoseRequest;
     bed.faults.arm([FaultRule {
         text,
         after,

@@ -113,7 +113,8 @@ async fn default_totals_are_right_beside_writers_at_two_proxies() {
             transfer(&mut writer, table, n + 1).await;
             writers.push((writer, table, n + 1));
         }
-        let (is_done, transfers) = (&Cell::new(false), &Cell::new(0));
+        let is_done = &Cell::new(false);
+        let transfers = &Cell::new(0);
         let write = async |(mut writer, table, id): (Conn, &str, usize)| {
             while !is_done.get() {
                 transfer(&mut writer, table, id).await;
@@ -121,7 +122,8 @@ async fn default_totals_are_right_beside_writers_at_two_proxies() {
             }
         };
         let [w1, w2, w3, w4] = [(); 4].map(|()| write(writers.pop().unwrap()));
-        let (mut d, mut e) = (session(&proxies[0]).await, session(&proxies[1]).await);
+        let mut d = session(&proxies[0]).await;
+        let mut e = session(&proxies[1]).await;
         let rounds = by_tier(15, 500);
         let reading = async {
             tokio::join!(read_totals(&mut d, rounds), read_totals(&mut e, rounds));
@@ -154,7 +156,8 @@ async fn a_silent_proxy_is_skipped_only_once_it_is_fenced() {
     let mut patient = bank(&cluster).await;
     let hasty = cluster.add_with("hasty", "[transactions]\nsnapshot_wait_ms = 0\n", true);
     let victim = cluster.add_with("victim", "", true);
-    let (mut c, mut writer) = (session(&hasty).await, session(&victim).await);
+    let mut c = session(&hasty).await;
+    let mut writer = session(&victim).await;
     transfer(&mut writer, "account", 1).await;
     transfer(&mut c, "account", 2).await;
 

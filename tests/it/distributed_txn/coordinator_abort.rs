@@ -46,7 +46,8 @@ async fn two_sessions(mode: &str) -> [Conn; 2] {
 pub async fn two_sessions_at(cluster: &Cluster, mode: &str) -> [Conn; 2] {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     let db = format!("db{}", NEXT.fetch_add(1, Ordering::Relaxed));
-    let (mut a, mut b) = (connect(cluster.port).await, connect(cluster.port).await);
+    let mut a = connect(cluster.port).await;
+    let mut b = connect(cluster.port).await;
     run(&mut a, &[&format!("CREATE DATABASE {db}")]).await;
     let mode = format!("SET shardwright_transaction_mode = {mode}");
     for c in [&mut a, &mut b] {
@@ -92,7 +93,8 @@ async fn abort_commit(
     c: &mut Conn,
     meanwhile: impl Future<Output = ()>,
 ) -> ((u16, String), String) {
-    let ((mut blocker, gid), mut coordinator) = (block_decision(c).await, direct(c, 0).await);
+    let (mut blocker, gid) = block_decision(c).await;
+    let mut coordinator = direct(c, 0).await;
     let (error, ()) = tokio::join!(error_of(c, "COMMIT"), async {
         let waits = format!(
             "SELECT COUNT(*) FROM information_schema.PROCESSLIST \

@@ -239,7 +239,8 @@ async fn during_transfers(
                 from = (from * 7 + 3) % 20;
                 let to = (from + 1 + n) % 20;
                 // Lock in id order to avoid deadlocks.
-                let (a, b) = (from.min(to) + 1, from.max(to) + 1);
+                let a = from.min(to) + 1;
+                let b = from.max(to) + 1;
                 let first = format!("UPDATE bank SET balance = balance - 5 WHERE id = {a}");
                 let second = format!("UPDATE bank SET balance = balance + 5 WHERE id = {b}");
                 run(&mut c, &["BEGIN", &first, &second, "COMMIT"]).await;

@@ -8,10 +8,8 @@ use mysql_async::prelude::Queryable;
 #[tokio::test]
 async fn a_lost_single_shard_commit_has_an_unknown_outcome() {
     let cluster = Cluster::start("lost-commit", 1, &[]);
-    let (mut c, mut shard) = (
-        connect(cluster.port).await,
-        connect(cluster.shard_port).await,
-    );
+    let mut c = connect(cluster.port).await;
+    let mut shard = connect(cluster.shard_port).await;
     run(&mut c, &["CREATE DATABASE d", "CREATE TABLE d.t (id INT)"]).await;
     run(&mut c, &["BEGIN", "INSERT INTO d.t VALUES (1)"]).await;
     run(&mut shard, &["FLUSH TABLES WITH READ LOCK"]).await;

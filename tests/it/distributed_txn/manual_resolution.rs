@@ -69,7 +69,8 @@ async fn rows(name: &str, gid: &str) -> Vec<u64> {
 
 #[tokio::test]
 async fn branches_of_a_lost_coordinator_are_resolved_manually() {
-    let (committed, aborted) = (gid(99, "a"), gid(99, "b"));
+    let committed = gid(99, "a");
+    let aborted = gid(99, "b");
     table("lost").await;
     for gid in [&committed, &aborted] {
         for conn in prepare("lost", gid, &[0, 1]).await {

@@ -166,7 +166,8 @@ async fn any_later_write_blocks_undo_if_a_trigger_computes_columns() {
         let mut conn = fixture.account.manager().await;
         let state = setup::disable_undo_log(&mut conn, fixture.tables[0].table()).await;
         assert!(matches!(state.unwrap(), UndoSetup::Busy(_)));
-        let (gid, tables) = (fixture.gid, fixture.tables.clone());
+        let gid = fixture.gid;
+        let tables = fixture.tables.clone();
         driver::undo(&mut conn, gid, tables, ConflictPolicy::Overwrite)
             .await
             .unwrap();

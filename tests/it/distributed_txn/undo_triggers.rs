@@ -64,7 +64,8 @@ async fn leaking(c: &mut Conn, statements: &[&str]) -> Vec<String> {
 #[tokio::test]
 async fn undo_triggers_are_hidden_from_listings() {
     // Tables of other tests would make some of these queries span shards.
-    let (cluster, db) = (Cluster::start("undo-listing", 2, &[]), "d");
+    let cluster = Cluster::start("undo-listing", 2, &[]);
+    let db = "d";
     let mut c = connect(cluster.port).await;
     run(&mut c, &["CREATE DATABASE d", "USE d"]).await;
     with_undo_triggers(&cluster, &mut c, db).await;
@@ -182,10 +183,8 @@ async fn table_whose_trigger_parsing_was_killed_recovers() {
     c.query_drop("CREATE TABLE t (i INT) SHARD BY SINGLE ON s1")
         .await
         .unwrap();
-    let (mut victim, mut killer) = (
-        connect(shared().shard_port).await,
-        connect(shared().shard_port).await,
-    );
+    let mut victim = connect(shared().shard_port).await;
+    let mut killer = connect(shared().shard_port).await;
     let body = "SET z = 1 + 2 + 3; ".repeat(5_000);
     let trigger = format!(
         "CREATE TRIGGER {db}.slow AFTER INSERT ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END"
@@ -196,7 +195,8 @@ async fn table_whose_trigger_parsing_was_killed_recovers() {
     for error in ["Unknown trigger", "Trigger 'slow'"] {
         for attempt in 0..300 {
             run(&mut killer, &[&format!("FLUSH LOCAL TABLES {db}.t")]).await;
-            let (micros, id) = (attempt % 30 * 100, victim.id());
+            let micros = attempt % 30 * 100;
+            let id = victim.id();
             let kill = format!("DO SLEEP({micros}e-6); KILL QUERY {id}");
             let _ = tokio::join!(victim.query_drop(&insert), killer.query_drop(&kill));
             let written = killer.query_drop(&insert).await;

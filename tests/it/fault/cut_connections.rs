@@ -49,8 +49,10 @@ impl Relay {
                 };
                 client.set_nodelay(true).unwrap();
                 server.set_nodelay(true).unwrap();
-                let ((from_c, to_c), (from_s, to_s)) = (client.into_split(), server.into_split());
-                let (relay, mut cut) = (own.clone(), own.cut.subscribe());
+                let (from_c, to_c) = client.into_split();
+                let (from_s, to_s) = server.into_split();
+                let relay = own.clone();
+                let mut cut = own.cut.subscribe();
                 tokio::spawn(async move {
                     tokio::select! {
                         () = pipe(from_c, to_s, None) => {}
@@ -185,7 +187,8 @@ impl Round<'_> {
         let outcome = done.await;
         drop(c);
         let stored = self.settled().await;
-        let (all, none) = (stored.iter().sum::<u64>() == 40, stored == [0, 0]);
+        let all = stored.iter().sum::<u64>() == 40;
+        let none = stored == [0, 0];
         let acknowledged = outcome.is_ok();
         match outcome {
             Ok(()) => assert!(
@@ -262,7 +265,9 @@ async fn cut_connections_give_complete_results_or_errors() {
     let fill = format!("INSERT INTO lossy.t VALUES {}", rows.join(", "));
     c.query_drop(fill).await.unwrap();
     let rounds = crate::harness::tier::count("SHARDWRIGHT_LOSSY_ROUNDS", ROUNDS / 2, ROUNDS);
-    let (mut rng, mut successes, mut partial_commits) = (Lcg(7), 0, 0);
+    let mut rng = Lcg(7);
+    let mut successes = 0;
+    let mut partial_commits = 0;
     for number in 1..=rounds {
         relay.cut_after(rng.below(if number.is_multiple_of(2) { 3_000 } else { 250 }));
         let mut round = Round {

@@ -390,7 +390,8 @@ async fn interrupted_two_shard_commit_stays_rolled_back_after_the_shard_resumes(
                 .await
                 .unwrap();
         }
-        let (id, frozen) = (c.id(), env.freeze());
+        let id = c.id();
+        let frozen = env.freeze();
         let task = tokio::spawn(async move { error_code(&mut c, "COMMIT".to_string()).await });
         until_executing(&mut healthy, id, "COMMIT").await;
         assert!(!task.is_finished(), "{kill}");
@@ -418,7 +419,8 @@ async fn interrupted_two_shard_commit_stays_rolled_back_after_the_shard_resumes(
 async fn gather_ends_when_a_shard_freezes_midway() {
     let pool = "down_after_ms = 6000\nconnect_timeout_ms = 1000\nkill_grace_ms = 500";
     let env = Fixture::new("frozen-copies", pool).await;
-    let (mut c, mut healthy) = (env.client().await, env.client().await);
+    let mut c = env.client().await;
+    let mut healthy = env.client().await;
     let create = "CREATE TABLE e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY SINGLE ON s2";
     let mut writer = env.client().await;
     run(&mut writer, &[create, "BEGIN", "UPDATE t SET v = -7"]).await;

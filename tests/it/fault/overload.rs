@@ -141,8 +141,11 @@ async fn exhausted_pool_fails_fast_after_a_wait_has_timed_out() {
     let user = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n");
     let proxy = ProxyProcess::start_with_env("stuck", &servers_of(plain(), 1), &user, &settings);
     let client = async || connect_as(proxy.port, "app", PASSWORD).await;
-    let (mut one, mut two) = (client().await, client().await);
-    let (mut first, mut second, mut third) = (client().await, client().await, client().await);
+    let mut one = client().await;
+    let mut two = client().await;
+    let mut first = client().await;
+    let mut second = client().await;
+    let mut third = client().await;
     for holder in [&mut one, &mut two] {
         holder.query_drop("DO GET_LOCK('stuck', 0)").await.unwrap();
     }

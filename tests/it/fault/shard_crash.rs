@@ -219,10 +219,8 @@ async fn acknowledged_writes_survive_a_shard_crash() {
     c.query_drop("CREATE DATABASE f").await.unwrap();
     c.query_drop("USE f").await.unwrap();
     c.query_drop(TABLE).await.unwrap();
-    let (stop, done) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(Mutex::new(Vec::new())),
-    );
+    let stop = Arc::new(AtomicBool::new(false));
+    let done = Arc::new(Mutex::new(Vec::new()));
     let tasks: Vec<_> = (0..4)
         .map(|n| {
             tokio::spawn(insert(

@@ -75,7 +75,8 @@ impl Deployment {
             } else {
                 "--join 127.1.0.1:7000"
             };
-            let (at, address) = (node.dir.display().to_string(), node.address.clone());
+            let at = node.dir.display().to_string();
+            let address = node.address.clone();
             node.run(&format!(
                 "{SHARDWRIGHT} meta --id {id} --dir {at} --listen {address}:7000 --token-file {token} {role}"
             ));
@@ -306,7 +307,9 @@ async fn start_proxy(mut proxy: Host, primaries: [&Host; 2], meta: &[Host], toke
 
 fn proxy_config(proxy: &Host, primaries: [&Host; 2], meta: &[Host], token: &str) -> String {
     let endpoints = Vec::from_iter(meta.iter().map(|node| format!("{}:7000", node.address)));
-    let ((user, password), at, address) = (MANAGER, proxy.dir.display(), &proxy.address);
+    let (user, password) = MANAGER;
+    let at = proxy.dir.display();
+    let address = &proxy.address;
     let mut text = format!(
         "[proxy]\nlisten = '{address}:3306'\n[admin]\nlisten = '{address}:8080'\ntoken_file = '{token}'\n\
          [meta]\nendpoints = {endpoints:?}\n\

@@ -36,10 +36,8 @@ async fn inject(cluster: &mut Deployment, members: &[usize], fault: Fault) {
         Fault::Partition => cluster.isolate(members[0]),
     }
     if fault == Fault::KillWithLeader {
-        let (leader, mut replica) = (
-            cluster.leader(),
-            cluster.servers[members[1]].connect().await,
-        );
+        let leader = cluster.leader();
+        let mut replica = cluster.servers[members[1]].connect().await;
         let old_source = cluster.servers[members[0]].address.clone();
         let has_begun = async || {
             let status: Option<Row> = replica.query_first("SHOW REPLICA STATUS").await.unwrap();
@@ -56,17 +54,18 @@ async fn inject(cluster: &mut Deployment, members: &[usize], fault: Fault) {
 /// Runs `rounds` failovers, taking the faults and the shards in turn, and prints how long they took.
 pub async fn fail_over_repeatedly(rounds: usize, mysql: Option<&Path>) {
     let mut cluster = Deployment::with_meta_nodes("failover", [&["a"; 3]; 2], mysql, 3).await;
-    let (mut outages, mut rebuilt, mut applied) = (BTreeMap::<Fault, Vec<Duration>>::new(), 0, 0);
+    let mut outages = BTreeMap::<Fault, Vec<Duration>>::new();
+    let mut rebuilt = 0;
+    let mut applied = 0;
     for round in 0..rounds {
-        let (fault, shard) = (FAULTS[round % 4], SHARDS[(round + round / 4) % 2]);
+        let fault = FAULTS[round % 4];
+        let shard = SHARDS[(round + round / 4) % 2];
         let members = cluster.members(shard).await;
         let transfers = Transfers::start(&cluster).await;
         let began = Instant::now();
         inject(&mut cluster, &members, fault).await;
-        let (injected, what) = (
-            Instant::now(),
-            format!("round {round}, {fault:?} of {shard}"),
-        );
+        let injected = Instant::now();
+        let what = format!("round {round}, {fault:?} of {shard}");
         let outage = injected - began + transfers.resume(injected, None).await;
         outages.entry(fault).or_default().push(outage);
         assert_ne!(cluster.members(shard).await[0], members[0], "{what}");
@@ -78,9 +77,8 @@ pub async fn fail_over_repeatedly(rounds: usize, mysql: Option<&Path>) {
     let mut all = Vec::from_iter(outages.values().flatten().copied());
     let summary = |times: &mut Vec<Duration>| {
         times.sort();
-        let (n, at) = (times.len(), |share: usize| {
-            times[(times.len() - 1) * share / 100]
-        });
+        let n = times.len();
+        let at = |share: usize| times[(times.len() - 1) * share / 100];
         format!(
             "{n} failovers, median {:.1?}, p99 {:.1?}, max {:.1?}",
             at(50),

@@ -95,7 +95,8 @@ async fn a_failover_that_may_lose_commits_needs_an_operator(cluster: &mut Deploy
 }
 
 async fn replicas_are_dispensable(cluster: &mut Deployment) {
-    let (members, transfers) = (cluster.members("s1").await, Transfers::start(cluster).await);
+    let members = cluster.members("s1").await;
+    let transfers = Transfers::start(cluster).await;
     cluster.servers[members[1]].signal("-STOP");
     let has_one =
         |all: &[serde_json::Value]| all.iter().filter(|i| i["acknowledges"] == true).count() == 1;

@@ -48,7 +48,8 @@ impl Host {
             .unwrap()
             .read_exact(&mut [0])
             .unwrap();
-        let (address, dir) = (format!("127.1.0.{n}"), dir.join(n.to_string()));
+        let address = format!("127.1.0.{n}");
+        let dir = dir.join(n.to_string());
         network(&["site", &namespace.id().to_string(), &address]);
         std::fs::create_dir_all(&dir).unwrap();
         Host {
@@ -83,7 +84,8 @@ impl Host {
     }
 
     fn install_server(mut host: Host, n: usize, mysql: Option<&Path>) -> Host {
-        let (at, (user, password)) = (host.dir.display().to_string(), MANAGER);
+        let at = host.dir.display().to_string();
+        let (user, password) = MANAGER;
         let accounts = format!(
             "SET sql_log_bin = 0;\nCREATE USER IF NOT EXISTS {user}@'%' IDENTIFIED BY '{password}';\n\
              GRANT ALL ON *.* TO {user}@'%' WITH GRANT OPTION;\n"

@@ -23,7 +23,8 @@ const SETUP: [&str; 4] = [
 ];
 
 fn add(key: u32) -> String {
-    let (bound, shard) = (key + 1, key % 2 + 1);
+    let bound = key + 1;
+    let shard = key % 2 + 1;
     format!(
         "ALTER TABLE d.t ADD PARTITION (PARTITION p{key} VALUES LESS THAN ({bound}) ON s{shard})"
     )
@@ -57,13 +58,15 @@ fn fence(cluster: &Cluster, name: &str) {
 /// `reader` checks that it sees each acknowledged row once.
 pub async fn changes_under_load(dba: &mut Conn, mut app: Conn, mut reader: Conn) {
     run(dba, &SETUP).await;
-    let (newest, acknowledged) = (Arc::new(AtomicU32::new(1)), Arc::new(AtomicU32::new(0)));
+    let newest = Arc::new(AtomicU32::new(1));
+    let acknowledged = Arc::new(AtomicU32::new(0));
     let stops = Arc::new(AtomicBool::new(false));
     let shared = (newest.clone(), acknowledged.clone(), stops.clone());
     let writer = tokio::spawn(async move {
         let (newest, acknowledged, stops) = shared;
         while !stops.load(SeqCst) {
-            let (key, id) = (newest.load(SeqCst), acknowledged.load(SeqCst) + 1);
+            let key = newest.load(SeqCst);
+            let id = acknowledged.load(SeqCst) + 1;
             let [a, b] = [key - 1, key].map(|key| format!("INSERT INTO d.t VALUES ({key}, {id})"));
             run(&mut app, &["BEGIN", &a, &b, "COMMIT"]).await;
             acknowledged.store(id, SeqCst);
@@ -74,7 +77,8 @@ pub async fn changes_under_load(dba: &mut Conn, mut app: Conn, mut reader: Conn)
     let checker = tokio::spawn(async move {
         let (acknowledged, stops) = shared;
         loop {
-            let (is_last, count) = (stops.load(SeqCst), acknowledged.load(SeqCst));
+            let is_last = stops.load(SeqCst);
+            let count = acknowledged.load(SeqCst);
             let sql = format!("SELECT id FROM d.t WHERE id BETWEEN 1 AND {count} ORDER BY id");
             let ids: Vec<u32> = reader.query(sql).await.unwrap();
             assert_eq!(ids, Vec::from_iter((1..=count).flat_map(|id| [id, id])));
@@ -152,7 +156,8 @@ async fn with_replicas_partitions_change_under_load_and_despite_a_failover() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_several_proxies_partitions_change_once_and_despite_their_death() {
     let proxies = MultiProxy::with_shards("partition-proxies", 2);
-    let (cluster, second) = (&proxies.first, proxies.add_with("second", "", true));
+    let cluster = &proxies.first;
+    let second = proxies.add_with("second", "", true);
     let on = async |port| connect_as(port, "app", "pw").await;
     let mut c = connect(cluster.port).await;
     changes_under_load(&mut c, on(second.port).await, connect(cluster.port).await).await;
@@ -177,7 +182,8 @@ async fn with_several_proxies_partitions_change_once_and_despite_their_death() {
 
     // A frozen proxy would not read the new partition, so nobody may write it yet.
     let third = proxies.add_with("third", "[peers]\ncatalog_sync_timeout_ms = 120000\n", true);
-    let (mut adder, mut dropper) = (on(third.port).await, on(second.port).await);
+    let mut adder = on(third.port).await;
+    let mut dropper = on(second.port).await;
     signal("-STOP", second.pid());
     tokio::spawn(async move { adder.query_drop(add(8)).await });
     let is_fenced = async || error_of(&mut c, "INSERT INTO t VALUES (8, 1)").await.0 == 1205;

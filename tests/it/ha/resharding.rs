@@ -28,7 +28,8 @@ impl Writes {
 
 /// Updates rows until told to stop, repeating each update until it is acknowledged. Returns the values by id.
 async fn write(port: u16, writes: Arc<Writes>) -> Vec<usize> {
-    let (mut values, mut c) = (vec![0; ROWS], connect(port).await);
+    let mut values = vec![0; ROWS];
+    let mut c = connect(port).await;
     let mut pace = tokio::time::interval(Duration::from_millis(25));
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut n = 1;
@@ -40,7 +41,8 @@ async fn write(port: u16, writes: Arc<Writes>) -> Vec<usize> {
             c = try_connect(port, "root", "").await.unwrap_or(c);
             continue;
         }
-        (values[id], n) = (n, n + 1);
+        values[id] = n;
+        n = n + 1;
         writes.acknowledged.fetch_add(1, Ordering::Relaxed);
         if writes.stop.load(Ordering::Relaxed) {
             return values;

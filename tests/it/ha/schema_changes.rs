@@ -34,10 +34,8 @@ async fn until_it_succeeds(cluster: &Cluster, sql: &str) {
 }
 
 async fn an_interrupted_job_completes(cluster: &Cluster) {
-    let (mut c, mut primary) = (
-        connect(cluster.port).await,
-        connect_to(cluster, "shards/s2").await,
-    );
+    let mut c = connect(cluster.port).await;
+    let mut primary = connect_to(cluster, "shards/s2").await;
     // The first table creates the proxy's accounts on both shards.
     let first = CREATE.replace("d.t", "d.first");
     run(&mut c, &["CREATE DATABASE d", &first]).await;

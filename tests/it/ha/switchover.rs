@@ -32,10 +32,12 @@ async fn client(
     sql: String,
     (rounds, stop): (Arc<AtomicU64>, Arc<AtomicBool>),
 ) -> Duration {
-    let (mut c, mut slowest) = (connect(port).await, Duration::ZERO);
+    let mut c = connect(port).await;
+    let mut slowest = Duration::ZERO;
     run(&mut c, &["USE bank"]).await;
     while !stop.load(Ordering::Relaxed) {
-        let (n, began) = (rounds.fetch_add(1, Ordering::Relaxed), Instant::now());
+        let n = rounds.fetch_add(1, Ordering::Relaxed);
+        let began = Instant::now();
         run(
             &mut c,
             &Vec::from_iter(sql.replace('#', &n.to_string()).split("; ")),

@@ -87,7 +87,9 @@ impl Transfers {
 async fn client(ledger: Ledger, n: usize, address: String, shared: Arc<Shared>) {
     let mut conn = None;
     while !shared.is_stopping.load(Ordering::Relaxed) {
-        let (began, began_ms, tx) = (Instant::now(), now_ms(), ledger.number());
+        let began = Instant::now();
+        let began_ms = now_ms();
+        let tx = ledger.number();
         let transfer = async {
             if conn.is_none() {
                 let mut new = try_connect(&address).await?;

@@ -70,7 +70,8 @@ enum Fault {
 async fn survive(cluster: &mut Deployment, fault: Fault, lost: usize) {
     spread_primaries(cluster).await;
     let transfers = Transfers::start(cluster).await;
-    let (here, mut there) = (addresses(cluster, lost), addresses(cluster, 1 - lost));
+    let here = addresses(cluster, lost);
+    let mut there = addresses(cluster, 1 - lost);
     let mut survivor = 1 - lost;
     match fault {
         Fault::ZoneLost => hosts(cluster, lost).into_iter().for_each(Host::kill),

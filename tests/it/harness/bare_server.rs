@@ -18,7 +18,8 @@ pub struct BareServer {
 impl BareServer {
     /// Starts an empty server with a row-based binlog, and waits until it listens.
     pub fn start(name: &str) -> BareServer {
-        let (dir, port) = (TestDir::new(name), free_port());
+        let dir = TestDir::new(name);
+        let port = free_port();
         let command = |program| {
             let mut command = Command::new(program);
             let at = dir.display();

@@ -74,7 +74,8 @@ impl Cluster {
     }
 
     fn start_in(dir: TestDir, shards: u16, more: &[&str]) -> Cluster {
-        let (port, admin) = (free_port(), free_port());
+        let port = free_port();
+        let admin = free_port();
         // The first quickstart of a test run generates the time zone file; later ones reuse it.
         let zones = run_dir().join(TIME_ZONES);
         let _ = std::fs::hard_link(&zones, dir.join(TIME_ZONES));

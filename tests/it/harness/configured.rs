@@ -116,7 +116,9 @@ impl ProxyProcess {
         let made = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
         std::fs::write(dir.join("cert.pem"), made.cert.pem()).unwrap();
         std::fs::write(dir.join("key.pem"), made.signing_key.serialize_pem()).unwrap();
-        let (port, admin, at) = (free_port(), free_port(), dir.display());
+        let port = free_port();
+        let admin = free_port();
+        let at = dir.display();
         let embedded = format!("dir = \"{at}/meta\"\n");
         let meta = if meta.is_empty() { &embedded } else { meta };
         let Netns { host, loopback, .. } = *netns;
@@ -127,7 +129,10 @@ impl ProxyProcess {
              [admin]\nlisten = \"{loopback}:{admin}\"\n"
         );
         for (i, s) in servers.iter().enumerate() {
-            let (n, port, user, password) = (i + 1, s.port, s.user, s.password);
+            let n = i + 1;
+            let port = s.port;
+            let user = s.user;
+            let password = s.password;
             let of = if s.manages { "manager_" } else { "" };
             writeln!(
                 text,

@@ -48,7 +48,8 @@ impl Proxies {
     fn start(name: &str) -> Self {
         let many = MultiProxy::with_shards(name, 3);
         let second = many.add("second", "");
-        let (many, second) = (Some(many), Some(second));
+        let many = Some(many);
+        let second = Some(second);
         Self { many, second }
     }
 
@@ -62,7 +63,8 @@ impl Proxies {
         let name = format!("d{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let ports = (self.many.as_ref().unwrap().first.port, self.second().port);
         let mut c = connect(ports.0).await;
-        let (create, use_db) = (format!("CREATE DATABASE {name}"), format!("USE {name}"));
+        let create = format!("CREATE DATABASE {name}");
+        let use_db = format!("USE {name}");
         run(&mut c, &[&create, &use_db, TABLE, ROWS]).await;
         let mut all = Vec::new();
         for n in 0..N {
@@ -174,7 +176,8 @@ async fn two_shard_deadlock_rolls_back_the_smaller_transaction() {
         let [a, b] = &mut all;
         run(a, &[&increment(1)]).await;
         run(b, &[&increment(2)]).await;
-        let (to_2, to_1) = (increment(2), increment(1));
+        let to_2 = increment(2);
+        let to_1 = increment(1);
         let (ra, rb) = tokio::join!(error_code(a, &to_2), error_code(b, &to_1));
         let (light, other) = match heavy {
             0 => (rb, ra),
@@ -204,7 +207,9 @@ async fn deadlock_across_three_shards_and_two_proxies_has_one_victim() {
     for (n, session) in [(1, &mut a), (2, &mut b), (3, &mut c)] {
         run(session, &["BEGIN", &increment(n), &increment(n * 10)]).await;
     }
-    let (two, three, one) = (increment(2), increment(3), increment(1));
+    let two = increment(2);
+    let three = increment(3);
+    let one = increment(1);
     let wait = async {
         let (ra, rb, rc) = tokio::join!(
             async {
@@ -242,7 +247,8 @@ async fn staged_write_can_be_a_deadlock_victim() {
         &["BEGIN", &increment(2), &increment(20), &increment(3)],
     )
     .await;
-    let (all, one) = ("UPDATE t SET v = v + 10 ORDER BY id LIMIT 5", increment(1));
+    let all = "UPDATE t SET v = v + 10 ORDER BY id LIMIT 5";
+    let one = increment(1);
     let (ra, rb) = tokio::join!(
         error_code(&mut a, all),
         db.after_lock_waits(1, &mut b, &one)
@@ -266,7 +272,9 @@ async fn single_shard_transaction_can_be_part_of_a_cycle() {
     run(&mut b, &["BEGIN", &increment(1), &increment(3)]).await;
     run(&mut single, &["BEGIN", &increment(10)]).await;
     // `a` waits for `single`, `single` for `b`, and `b` for `a`.
-    let (ten, one, two) = (increment(10), increment(1), increment(2));
+    let ten = increment(10);
+    let one = increment(1);
+    let two = increment(2);
     let all = async {
         tokio::join!(
             error_code(&mut a, &ten),
@@ -294,11 +302,9 @@ async fn long_lock_waits_without_a_cycle_are_not_interrupted() {
     run(&mut sleeps, &["BEGIN", &increment(1), &increment(2)]).await;
     run(&mut a, &["BEGIN", &increment(3)]).await;
     run(&mut b, &["BEGIN", &increment(30), &increment(20)]).await;
-    let (one, two, three) = (
-        increment(1),
-        increment(2),
-        "UPDATE t SET v = v + 1".to_string(),
-    );
+    let one = increment(1);
+    let two = increment(2);
+    let three = "UPDATE t SET v = v + 1".to_string();
     let holds = async {
         db.until_lock_waits(3).await;
         // Ten rounds of the deadlock detector.
@@ -371,7 +377,8 @@ async fn locks_of_read_only_transactions_are_considered() {
         let list = [1, 2].map(|id| format!("SELECT v FROM t WHERE id = {id} LOCK IN SHARE MODE"));
         run(c, &["BEGIN", &list[0], &list[1]]).await;
     }
-    let (one, two) = (increment(1), increment(2));
+    let one = increment(1);
+    let two = increment(2);
     let done = AtomicU32::new(0);
     let ends = async {
         db.until_lock_waits(2).await;
@@ -521,7 +528,8 @@ async fn deadlocks_are_found_repeatedly() {
         run(&mut a, &["BEGIN", &increment(1)]).await;
         run(&mut b, &["BEGIN", &increment(2)]).await;
         let started = Instant::now();
-        let (to_2, to_1) = (increment(2), increment(1));
+        let to_2 = increment(2);
+        let to_1 = increment(1);
         let (ra, rb) = tokio::join!(error_code(&mut a, &to_2), error_code(&mut b, &to_1));
         times.push(started.elapsed());
         let errors: Vec<_> = [ra, rb].into_iter().filter(Option::is_some).collect();
@@ -530,7 +538,8 @@ async fn deadlocks_are_found_repeatedly() {
         run(&mut b, &["COMMIT"]).await;
     }
     times.sort_unstable();
-    let (p50, p99) = (times[count / 2], times[(count * 99).div_ceil(100) - 1]);
+    let p50 = times[count / 2];
+    let p99 = times[(count * 99).div_ceil(100) - 1];
     println!(
         "{count} deadlocks: p50 {p50:?}, p99 {p99:?}, longest {:?}",
         times[count - 1]

@@ -37,7 +37,8 @@ async fn a_query_that_fills_a_temporary_table_waits_for_its_rows() {
 pub async fn check_temporary_table_waits(sites: &[Site; 2]) {
     let mut all = Vec::new();
     for site in sites {
-        let (mut c, mut other) = (no_wait_session(site).await, site.session().await);
+        let mut c = no_wait_session(site).await;
+        let mut other = site.session().await;
         let own = [
             "CREATE TEMPORARY TABLE own (n INT)",
             "CREATE TEMPORARY TABLE ids SELECT 7 AS id UNION SELECT 10",
@@ -79,7 +80,8 @@ pub async fn check_temporary_table_waits(sites: &[Site; 2]) {
 
 /// Runs `sql` in three workers in sequence. Returns each outcome and the rows of `t` locked afterwards.
 async fn rounds(site: &Site, level: &str, sql: &str) -> Vec<(Result<u64, u16>, Vec<u32>)> {
-    let (mut workers, mut rounds) = (Vec::new(), Vec::new());
+    let mut workers = Vec::new();
+    let mut rounds = Vec::new();
     let mut other = site.session().await;
     for _ in 0..3 {
         let mut c = site.session().await;
@@ -240,7 +242,8 @@ async fn the_input_of_a_write_waits_for_changes_and_shares_the_rows_it_only_read
 async fn rollback_on_timeout_keeps_the_lock_wait_error_code() {
     let options = ["--shard-option", "innodb-rollback-on-timeout=ON"];
     let cluster = Cluster::start("rollback_on_timeout", 2, &options);
-    let (mut c, mut other) = (connect(cluster.port).await, connect(cluster.port).await);
+    let mut c = connect(cluster.port).await;
+    let mut other = connect(cluster.port).await;
     run(
         &mut c,
         &[

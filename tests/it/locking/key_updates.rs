@@ -138,8 +138,10 @@ async fn check_key_updates(name: &str, mode: &'static str) {
     let mut bed = bed_with_tables(name, mode).await;
     // On a busy machine, a late peer reply would roll the move back.
     let patient = format!("{FAST_RECOVERY}[peers]\ncall_timeout_ms = 4000\n");
-    let (first, second) = (bed.proxy_with(&patient), bed.proxy_with(&patient));
-    let (mut mover, change) = (session(first.port).await, move_row(&bed));
+    let first = bed.proxy_with(&patient);
+    let second = bed.proxy_with(&patient);
+    let mut mover = session(first.port).await;
+    let change = move_row(&bed);
     let writes = [
         UPDATE,
         "UPDATE p SET v = v + 1",
@@ -246,8 +248,10 @@ async fn die_in_commit(bed: &Testbed, c: &mut Conn, proxy: i32) {
 async fn key_update_of_a_crashed_proxy_is_waited_for() {
     let mut bed = bed_with_tables("key_moves_dead", "xa").await;
     close_older_connections(&mut bed).await;
-    let (dying, witness) = (bed.proxy(), bed.proxy());
-    let (mut mover, mut c) = (session(dying.port).await, session(witness.port).await);
+    let dying = bed.proxy();
+    let witness = bed.proxy();
+    let mut mover = session(dying.port).await;
+    let mut c = session(witness.port).await;
     run(&mut c, &[UPDATE]).await;
     let on_coordinator = format!("UPDATE p SET v = v WHERE s = {}", bed.keys[0]);
     run(&mut mover, &["BEGIN", &on_coordinator, &move_row(&bed)]).await;
@@ -272,8 +276,10 @@ async fn key_update_of_a_crashed_proxy_is_waited_for() {
 async fn statements_do_not_wait_without_a_key_update() {
     let mut bed = bed_with_tables("key_moves_none", "xa").await;
     close_older_connections(&mut bed).await;
-    let (dying, second) = (bed.proxy(), bed.proxy());
-    let (mut c, mut d) = (session(dying.port).await, session(second.port).await);
+    let dying = bed.proxy();
+    let second = bed.proxy();
+    let mut c = session(dying.port).await;
+    let mut d = session(second.port).await;
     signal("-STOP", dying.pid());
     let with_frozen_proxy = outcome(&mut d, UPDATE).await;
     signal("-CONT", dying.pid());

@@ -250,10 +250,8 @@ async fn alter_runs_under_lock_tables_while_others_wait() {
     );
     let mut readers = Vec::new();
     for table in ["one", "spread"] {
-        let (mut other, sql) = (
-            connect(xa_cluster().port).await,
-            format!("SELECT * FROM {db}.{table}"),
-        );
+        let mut other = connect(xa_cluster().port).await;
+        let sql = format!("SELECT * FROM {db}.{table}");
         let text = Some(Some(sql.clone()));
         readers.push(tokio::spawn(async move {
             other.query::<(u32, u32), _>(sql).await.unwrap()

@@ -125,7 +125,8 @@ impl Probe {
             .await;
             inserters.push(c);
         }
-        let (site, pair) = (site.clone(), site.pair().await);
+        let pair = site.pair().await;
+        let site = site.clone();
         Probe {
             site,
             pair,

@@ -164,7 +164,8 @@ async fn stored_code_cannot_lock_reference_rows_for_update() {
 async fn same_named_tables_of_two_databases_are_both_locked() {
     let ([site, _], [far, _]) = tokio::join!(sites(), sites());
     tokio::join!(fill(&site), fill(&far));
-    let (own, far) = (&site.database, &far.database);
+    let own = &site.database;
+    let far = &far.database;
     let sql = format!(
         "SELECT k.id FROM k JOIN {own}.r ON {own}.r.id = k.n JOIN {far}.r ON {far}.r.id = k.n \
          WHERE k.id = 6 FOR UPDATE"
@@ -239,7 +240,8 @@ async fn end_of_the_result_reports_the_outcome_of_its_locks() {
             let sql = format!("SELECT r.n {from} FOR UPDATE");
             let refused = c.query::<u32, _>(format!("{sql} NOWAIT")).await;
             assert!(refused.unwrap_err().to_string().contains("1205"), "{sql}");
-            let (kill, mut watcher) = (format!("KILL QUERY {}", c.id()), shards().await);
+            let kill = format!("KILL QUERY {}", c.id());
+            let mut watcher = shards().await;
             let running = format!(
                 "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT%FOR UPDATE' \
                  AND (DB = '{0}' OR INFO LIKE '%`{0}`%')",

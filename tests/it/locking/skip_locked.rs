@@ -8,7 +8,8 @@ use mysql_async::prelude::Queryable;
 
 /// Runs `sql` in four workers in sequence. Returns each worker's rows and the rows of `t` locked afterwards.
 async fn rounds(site: &Site, level: &str, sql: &str) -> Vec<(Vec<u32>, Vec<u32>)> {
-    let (mut workers, mut rounds) = (Vec::new(), Vec::new());
+    let mut workers = Vec::new();
+    let mut rounds = Vec::new();
     let mut other = site.session().await;
     for _ in 0..4 {
         let mut c = site.session().await;

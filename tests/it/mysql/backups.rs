@@ -126,7 +126,8 @@ async fn clone_is_extracted_and_rolled_forward() {
     drop((source.proxy, servers));
     let targets = ["s1", "s2"].map(|shard| {
         let data = dir.join(shard);
-        let (shardctl, at) = (shardctl().display().to_string(), data.display());
+        let shardctl = shardctl().display().to_string();
+        let at = data.display();
         let extract = format!(
             "mkdir {at} && {shardctl} backup extract {name} {shard} --from {location} \
              | tar -x -C {at}"

@@ -129,7 +129,8 @@ async fn json_values_keep_their_types(mut pair: Pair) {
     pair.corpus(SETUP).await;
     for (n, value) in VALUES.iter().enumerate() {
         let deep = format!("JSON_ARRAY(1, JSON_OBJECT('a\"\\\\ é', {value}))");
-        let (id, inside) = (n + 1, format!("JSON_OBJECT('p', {value}, '', {deep})"));
+        let id = n + 1;
+        let inside = format!("JSON_OBJECT('p', {value}, '', {deep})");
         // These statements go to a single shard, so they are sent unchanged.
         pair.corpus(&format!(
             "INSERT INTO js VALUES ({id}, NULL, 0), (100 + {id}, NULL, 0)

@@ -37,10 +37,8 @@ async fn partitions_change_under_xa_with_replicas() {
     }
     let root = PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap());
     let mut cluster = Deployment::start("partitions", [&["a"; 2]; 2], Some(&root)).await;
-    let (mut dba, app) = (
-        cluster.proxies[0].connect().await,
-        cluster.proxies[1].connect().await,
-    );
+    let mut dba = cluster.proxies[0].connect().await;
+    let app = cluster.proxies[1].connect().await;
     changes_under_load(&mut dba, app, cluster.proxies[0].connect().await).await;
 
     let primary = cluster.members("s2").await[0];

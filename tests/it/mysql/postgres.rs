@@ -30,7 +30,8 @@ async fn strings_compare_alike(mut ours: Conn, mut theirs: Conn) {
     )
     .await;
     run(&mut theirs, &["CREATE DATABASE uca", "USE uca", create]).await;
-    let (mut rng, characters) = (Rng::new(1), Vec::from_iter(CHARACTERS.chars()));
+    let mut rng = Rng::new(1);
+    let characters = Vec::from_iter(CHARACTERS.chars());
     let mut string = || String::from_iter((0..rng.below(4)).map(|_| *rng.pick(&characters)));
     let rows = Vec::from_iter((0..500).map(|id| format!("({id}, '{}', 'é{id}')", string())));
     let mut all = vec![
@@ -89,10 +90,8 @@ async fn results_match_a_single_mysql_server() {
         "--character-set-server=utf8mb4",
         "--collation-server=utf8mb4_0900_ai_ci",
     ];
-    let (dialect, plain) = (
-        MySql::start(&dir, &options).await,
-        MySql::start(&dir, &options).await,
-    );
+    let dialect = MySql::start(&dir, &options).await;
+    let plain = MySql::start(&dir, &options).await;
     let server = TlsServer::start(&dir).await;
     let configuration = users() + &server.configuration();
     let token = dir.join("token").display().to_string();
@@ -105,10 +104,8 @@ async fn results_match_a_single_mysql_server() {
         &open,
     );
     let ctl = |args: &[&str]| ctl_at(proxy.admin, &[&["--token-file", &token], args].concat());
-    let (ours, theirs) = (
-        || connect_as(proxy.port, "sha2", PASSWORD),
-        || connect(plain.port),
-    );
+    let ours = || connect_as(proxy.port, "sha2", PASSWORD);
+    let theirs = || connect(plain.port);
     run(&mut ours().await, &["CREATE DATABASE first"]).await;
     let add = |host: &str| {
         let address = format!("{host}:{}", server.port);

@@ -30,7 +30,9 @@ const CRASHES: [(&str, &str, bool, bool); 4] = [
 async fn in_doubt_transactions_of_a_killed_proxy_are_resolved() {
     let dir = TestDir::new("mysql-recovery");
     let servers = [MySql::start(&dir, &[]).await, MySql::start(&dir, &[]).await];
-    let (faults, mut shards, mut direct) = (FaultInjector::default(), Vec::new(), Vec::new());
+    let faults = FaultInjector::default();
+    let mut shards = Vec::new();
+    let mut direct = Vec::new();
     for server in &servers {
         let port = faults
             .start_relay(server.port, server.data.with_extension("pid"))
@@ -87,7 +89,8 @@ async fn in_doubt_transactions_of_a_killed_proxy_are_resolved() {
 async fn mysql_behaves_as_the_commit_protocol_assumes() {
     let dir = TestDir::new("mysql-facts");
     let server = MySql::start(&dir, &[]).await;
-    let (port, mut again) = (server.port, None);
+    let port = server.port;
+    let mut again = None;
     let crash = || again.insert(server.kill_and_start()).port;
     crate::distributed_txn::atomic::server_assumptions::check_all(port, false, crash).await;
 }

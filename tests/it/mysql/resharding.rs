@@ -120,11 +120,10 @@ async fn resharding_on_mysql_disturbs_no_client_or_is_refused() {
         crate::operation::shardctl::ctl_at(proxy.admin, &all)
     };
     let ours = || connect_as(proxy.port, "sha2", PASSWORD);
-    let (mut a, mut b) = (ours().await, ours().await);
-    let (mut s1, mut s2) = (
-        connect(servers[0].port).await,
-        connect(servers[1].port).await,
-    );
+    let mut a = ours().await;
+    let mut b = ours().await;
+    let mut s1 = connect(servers[0].port).await;
+    let mut s2 = connect(servers[1].port).await;
     backfill_locks::check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
     constraint_names::check_constraint_names_survive(&mut a, &ctl).await;
     duplicate_check_names_are_refused(&mut b, &ctl).await;

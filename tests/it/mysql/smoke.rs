@@ -32,7 +32,8 @@ async fn privileges_survive_the_commit_role(c: &mut Conn) {
 
 #[tokio::test]
 async fn commits_reads_and_writes_match_a_single_server() {
-    let (dir, mut servers) = (TestDir::new("mysql-smoke"), Vec::new());
+    let dir = TestDir::new("mysql-smoke");
+    let mut servers = Vec::new();
     for _ in 0..3 {
         servers.push(MySql::start(&dir, &["--performance-schema=ON"]).await);
     }

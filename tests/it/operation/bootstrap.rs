@@ -127,7 +127,8 @@ fn inspect_warns_of_an_expiring_certificate_through_any_endpoint() {
     let expiry = findings.find(|f| f["text"].as_str().unwrap().contains(&cert));
     assert_eq!(expiry.unwrap()["severity"], "warning", "{report}");
 
-    let (down, up) = (free_port(), cluster.admin);
+    let down = free_port();
+    let up = cluster.admin;
     let endpoints = format!("--endpoint 127.0.0.1:{down},127.0.0.1:{up}");
     json_in(&dir, &format!("{endpoints} settings set lease_ms 4000"));
     let version = json_in(&dir, &format!("{endpoints} version"));

@@ -19,7 +19,8 @@ use tokio::net::TcpListener;
 /// Returns a change that needs the latest format.
 fn new_format() -> Change {
     let mut state = State::default();
-    (state.catalog.epoch, state.catalog.format) = (1, LATEST_FORMAT);
+    state.catalog.epoch = 1;
+    state.catalog.format = LATEST_FORMAT;
     Change::Import(state.into())
 }
 
@@ -30,7 +31,8 @@ fn old_registration() -> Change {
 
 /// Submits a change to a node, retrying while there is no leader.
 async fn submit(nodes: &MetaNodes, id: usize, change: Change) -> ChangeResult {
-    let (http, p) = (nodes.http(), proposal("test", change, None).unwrap());
+    let http = nodes.http();
+    let p = proposal("test", change, None).unwrap();
     let mut result = None;
     eventually("the change has a result", async || {
         result = http
@@ -50,7 +52,8 @@ fn assert_rejected(result: ChangeResult, why: &str) {
 }
 
 async fn view(nodes: &MetaNodes, id: usize) -> ClusterView {
-    let (http, path) = (nodes.http(), "/v1/cluster?forwarded=1");
+    let http = nodes.http();
+    let path = "/v1/cluster?forwarded=1";
     http.get(nodes.address(id), path, DEADLINE).await.unwrap()
 }
 
@@ -119,7 +122,8 @@ async fn an_old_proxy_blocks_the_new_format_and_is_refused_afterwards() {
     let mut nodes = MetaNodes::new(1, false);
     nodes.start(1).await;
     nodes.init(&[1]);
-    let (http, at) = (nodes.http(), nodes.address(1));
+    let http = nodes.http();
+    let at = nodes.address(1);
     let registered = submit(&nodes, 1, old_registration()).await;
     let incarnation = registered.incarnation().unwrap();
     let heartbeat = json!({"incarnation": incarnation, "epoch": 0});
@@ -146,7 +150,8 @@ async fn an_old_or_unknown_node_blocks_the_new_format_and_cannot_join_afterwards
     let mut nodes = MetaNodes::new(2, false);
     nodes.start(1).await;
     nodes.init(&[1]);
-    let (id, address) = (2, nodes.address(2).to_string());
+    let id = 2;
+    let address = nodes.address(2).to_string();
     let add = MemberChange::Add { id, address };
     change_members(&nodes, add.clone()).await.unwrap();
     let unknown = format!("node 2 at {} is unreachable", nodes.address(2));

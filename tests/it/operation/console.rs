@@ -27,11 +27,9 @@ fn an_operator_confirms_each_action_and_a_viewer_is_refused() {
     }
     // The quickstart's own proxy has no logins, and so no roles.
     let proxy = cluster.add_with("proxy2", "", true);
-    let (api, admin, backups) = (
-        cluster.first.admin.to_string(),
-        proxy.admin.to_string(),
-        dir.join("backups"),
-    );
+    let api = cluster.first.admin.to_string();
+    let admin = proxy.admin.to_string();
+    let backups = dir.join("backups");
     let vars = [
         ("API", &*api),
         ("ADMIN", &admin),

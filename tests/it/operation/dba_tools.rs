@@ -88,10 +88,8 @@ async fn default_collectors_of_mysqld_exporter_succeed() {
         "GRANT PROCESS ON *.* TO exporter",
     ];
     run(&mut root, &account).await;
-    let (port, source) = (
-        free_port(),
-        format!("exporter:pw@(127.0.0.1:{})/", shared().port),
-    );
+    let port = free_port();
+    let source = format!("exporter:pw@(127.0.0.1:{})/", shared().port);
     let mut command = tokio::process::Command::new("prometheus-mysqld-exporter");
     command.arg(format!("--web.listen-address=127.0.0.1:{port}"));
     let Ok(_exporter) = command

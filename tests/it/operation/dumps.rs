@@ -127,7 +127,8 @@ pub async fn assert_matches_source(c: &mut Conn, source: &mut Conn) {
 
 #[tokio::test]
 async fn dump_and_restore_round_trip() {
-    let (proxy_port, server_port) = (shared().port, plain().shard_port);
+    let proxy_port = shared().port;
+    let server_port = plain().shard_port;
     let mut source = connect(server_port).await;
     source
         .query_drop("CREATE DATABASE dump_source")

@@ -30,7 +30,8 @@ fn http_receiver() -> (String, Receiver<Value>) {
     let (sender, bodies) = channel();
     std::thread::spawn(move || {
         for stream in listener.incoming() {
-            let (mut stream, mut request) = (stream.unwrap(), Vec::new());
+            let mut stream = stream.unwrap();
+            let mut request = Vec::new();
             let body = loop {
                 let mut part = [0; 65_536];
                 let n = stream.read(&mut part).unwrap();
@@ -449,7 +450,8 @@ fn a_real_prometheus_reads_the_metrics_and_the_rules() {
     };
     let end = Instant::now() + DEADLINE;
     let query = "/api/v1/query?query=shardwright_statement_duration_seconds_count";
-    let (mut found, mut rules) = (String::new(), String::new());
+    let mut found = String::new();
+    let mut rules = String::new();
     while Instant::now() < end && !found.contains("\"value\"") {
         std::thread::sleep(Duration::from_millis(200));
         found = fetch(query);

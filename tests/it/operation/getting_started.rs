@@ -87,7 +87,9 @@ fn table_rows(text: &str) -> Vec<Vec<&str>> {
 #[test]
 fn the_tutorial_runs_and_prints_what_it_shows() {
     let checkout = Checkout::new();
-    let (mut client, mut printed, mut checked) = (None, String::new(), 0);
+    let mut client = None;
+    let mut printed = String::new();
+    let mut checked = 0;
     for (language, content) in code_blocks() {
         match language {
             "sh" => {

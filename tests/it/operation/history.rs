@@ -55,7 +55,8 @@ async fn until_counted(cluster: &MultiProxy, count: u64, error: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn counts_survive_a_restart_and_a_damaged_store_costs_only_history() {
-    let (cluster, dir) = (MultiProxy::start("history"), TestDir::new("history-store"));
+    let cluster = MultiProxy::start("history");
+    let dir = TestDir::new("history-store");
     let settings = format!("[history]\ndir = \"{}\"\n", dir.display());
     let start = || cluster.add("second", &settings);
     let second = start();

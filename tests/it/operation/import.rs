@@ -53,7 +53,8 @@ async fn import_verifies_row_placement() {
     c.query_drop("CREATE DATABASE IF NOT EXISTS im_one")
         .await
         .unwrap();
-    let (low, high) = ("(1, 'a'), (2, 'b')", "(1001, 'c')");
+    let low = "(1, 'a'), (2, 'b')";
+    let high = "(1001, 'c')";
     servers[0]
         .query_drop(format!("INSERT INTO im_one.t VALUES {low}"))
         .await

@@ -215,10 +215,8 @@ async fn background_tasks_report_their_last_success() {
         "job_runner",
     ] {
         let metric = |name: &str| {
-            let (page, series) = (
-                get(shared().admin, "/metrics"),
-                format!("shardwright_task_{name}{{task=\"{task}\"}} "),
-            );
+            let page = get(shared().admin, "/metrics");
+            let series = format!("shardwright_task_{name}{{task=\"{task}\"}} ");
             let value = page.lines().find_map(|line| line.strip_prefix(&series));
             value.expect(&series).parse::<u64>().unwrap()
         };
@@ -268,7 +266,8 @@ fn check_reads_the_files_that_the_configuration_names() {
 
 #[tokio::test]
 async fn the_quickstart_survives_a_closed_output() {
-    let (dir, port) = (TestDir::new("closed-output"), free_port());
+    let dir = TestDir::new("closed-output");
+    let port = free_port();
     let quickstart = |args: &str| {
         let (_, closed) = std::io::pipe().unwrap();
         let status = Command::new(SHARDWRIGHT)
@@ -280,7 +279,8 @@ async fn the_quickstart_survives_a_closed_output() {
             .status();
         status.unwrap().code()
     };
-    let (admin, servers) = (free_port(), free_block());
+    let admin = free_port();
+    let servers = free_block();
     let started = quickstart(&format!(
         "--detach --shards 2 --mysql-port {port} --admin-port {admin} --server-ports-from {servers}"
     ));

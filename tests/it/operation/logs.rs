@@ -13,11 +13,9 @@ fn logged(name: &str, on_terminal: bool, more: &str, variables: &[(&str, &str)])
     let token = dir.join("token");
     std::fs::write(&token, "0123456789abcdef0123456789abcdef").unwrap();
     std::fs::set_permissions(&token, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    let (at, port, node) = (
-        dir.display(),
-        free_port(),
-        crate::harness::binaries::SHARDWRIGHT,
-    );
+    let at = dir.display();
+    let port = free_port();
+    let node = crate::harness::binaries::SHARDWRIGHT;
     let line = format!(
         "{node} meta --id 1 --init --dir {at}/node --token-file {at}/token \
          --listen 127.0.0.1:{port} --until-stdin-closes {more} </dev/null"

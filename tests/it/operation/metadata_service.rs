@@ -53,10 +53,8 @@ async fn killing_and_freezing_metadata_nodes_causes_no_client_errors() {
     c.query_drop("CREATE TABLE t (id BIGINT PRIMARY KEY, v BIGINT) SHARD BY HASH (id)")
         .await
         .unwrap();
-    let (stop, done) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU64::new(1)),
-    );
+    let stop = Arc::new(AtomicBool::new(false));
+    let done = Arc::new(AtomicU64::new(1));
     let tasks: Vec<_> = (0..2)
         .map(|_| tokio::spawn(load(cluster.port, stop.clone(), done.clone())))
         .collect();
@@ -216,10 +214,8 @@ async fn proxy_starts_from_its_cached_catalog_without_the_service() {
 /// route to other shards than its peers do.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proxy_with_a_newer_catalog_than_the_service_does_not_start() {
-    let (before, after) = (
-        Cluster::start("before", 1, &["--meta", "1"]),
-        Cluster::start("restored", 1, &["--meta", "1"]),
-    );
+    let before = Cluster::start("before", 1, &["--meta", "1"]);
+    let after = Cluster::start("restored", 1, &["--meta", "1"]);
     let mut c = connect(before.port).await;
     for n in 0..5 {
         let sql = format!("CREATE DATABASE later{n}");
@@ -230,10 +226,8 @@ async fn proxy_with_a_newer_catalog_than_the_service_does_not_start() {
     let cache = before.dir.join("meta/catalog.cache");
     let node = std::fs::read_to_string(after.dir.join("meta/n1/port")).unwrap();
     std::fs::copy(cache, own.join("catalog.cache")).unwrap();
-    let (port, admin) = (
-        crate::harness::ports::free_port(),
-        crate::harness::ports::free_port(),
-    );
+    let port = crate::harness::ports::free_port();
+    let admin = crate::harness::ports::free_port();
     let config = format!(
         "[proxy]\nlisten = \"127.0.0.1:{port}\"\n[admin]\nlisten = \"127.0.0.1:{admin}\"\n\
          [meta]\nendpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\n\

@@ -20,7 +20,8 @@ async fn until_value(admin: u16, key: &str, value: u64) {
 #[tokio::test]
 async fn cluster_settings_override_the_file_and_sighup_reloads_it() {
     let many = MultiProxy::start("online");
-    let (first, second) = (&many.first, many.add("second", "[pool]\nwait_ms = 700\n"));
+    let first = &many.first;
+    let second = many.add("second", "[pool]\nwait_ms = 700\n");
     let mut c = connect_as(second.port, "app", "pw").await;
     let set = |args: &[&str]| ctl_ok(first, &[&["settings", "set"], args].concat());
     until_value(second.admin, "pool.wait_ms", 700).await;
@@ -29,10 +30,8 @@ async fn cluster_settings_override_the_file_and_sighup_reloads_it() {
     until_value(first.admin, "pool.wait_ms", 50).await;
     until_value(second.admin, "pool.wait_ms", 50).await;
 
-    let (file, text) = (
-        second.file(),
-        std::fs::read_to_string(second.file()).unwrap(),
-    );
+    let file = second.file();
+    let text = std::fs::read_to_string(second.file()).unwrap();
     let changed = text.replace(
         "wait_ms = 700",
         "wait_ms = 800\nidle_s = 77\nkill_timeout_ms = 1",
@@ -70,7 +69,8 @@ async fn cluster_settings_override_the_file_and_sighup_reloads_it() {
 async fn a_pool_in_use_follows_its_cluster_settings() {
     let cluster = Cluster::start("online-pool", 1, &["--workers", "1"]);
     let set = |name, value| ctl_ok(&cluster, &["settings", "set", name, value]);
-    let (mut holder, mut other) = (connect(cluster.port).await, connect(cluster.port).await);
+    let mut holder = connect(cluster.port).await;
+    let mut other = connect(cluster.port).await;
     let statements = [
         "CREATE DATABASE d",
         "CREATE TABLE d.t (id INT PRIMARY KEY)",

@@ -273,7 +273,8 @@ async fn users_list_and_kill_only_their_own_sessions_on_every_proxy() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fenced_proxy_keeps_its_ids_and_stopped_proxy_deregisters() {
     let cluster = MultiProxy::start("peers-fenced");
-    let (second, third) = (cluster.add("second", ""), cluster.add("third", ""));
+    let second = cluster.add("second", "");
+    let third = cluster.add("third", "");
     let mut c = connect(cluster.first.port).await;
     let mut d = connect_as(second.port, "app", "pw").await;
     let proxies = || json(&cluster.first, &["proxy", "list"]);

@@ -43,7 +43,9 @@ async fn only_trusted_networks_set_the_client_address() {
     )];
     let proxy =
         ProxyProcess::start_with_env("balanced", &servers_of(plain(), 1), &users(), &networks);
-    let (port, trusted, other) = (proxy.port, [127, 0, 0, 1], [127, 0, 0, 2]);
+    let port = proxy.port;
+    let trusted = [127, 0, 0, 1];
+    let other = [127, 0, 0, 2];
     let mut silent = Raw::connect(port);
     assert_eq!(
         host_at(balancer(port, trusted, V1).await).await,

@@ -46,7 +46,8 @@ async fn exhaustion_fails_the_statement_with_1040_and_leaves_room_for_recovery()
         &[&both, "DELETE FROM moves"],
     )
     .await;
-    let (mut holders, read) = (Vec::new(), format!("SELECT 1 FROM moves WHERE k = {b}"));
+    let mut holders = Vec::new();
+    let read = format!("SELECT 1 FROM moves WHERE k = {b}");
     let mut c = loop {
         let mut c = log_in(proxy.port).await.unwrap();
         run(&mut c, &["BEGIN"]).await;

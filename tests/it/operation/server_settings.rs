@@ -30,7 +30,8 @@ async fn auto_increment_step_and_max_sort_length_follow_the_servers() {
     let options = options.map(|o| ["--shard-option", o]).concat();
     let cluster = Cluster::start("server-settings", 2, &options);
     let plain = Cluster::start("server-settings-plain", 1, &options);
-    let (ours, theirs) = (connect(cluster.port).await, connect(plain.shard_port).await);
+    let ours = connect(cluster.port).await;
+    let theirs = connect(plain.shard_port).await;
     let mut pair = Pair::between(ours, theirs, "d").await;
     pair.corpus(CORPUS).await;
     pair.check(10);
@@ -41,10 +42,8 @@ async fn auto_increment_step_and_max_sort_length_follow_the_servers() {
 #[tokio::test]
 async fn server_with_incompatible_settings_is_not_used() {
     let cluster = Cluster::start("server-unfit", 2, &[]);
-    let (mut c, mut server) = (
-        connect(cluster.port).await,
-        connect(cluster.shard_port).await,
-    );
+    let mut c = connect(cluster.port).await;
+    let mut server = connect(cluster.shard_port).await;
     let table = "CREATE TABLE d.t (id INT PRIMARY KEY) SHARD BY HASH (id)";
     run(&mut c, &["CREATE DATABASE d", table]).await;
     for (name, value) in [

@@ -187,7 +187,8 @@ async fn sequences_settings_audit_and_proxies() {
 #[tokio::test]
 async fn drained_proxy_disconnects_idle_clients_and_lets_transactions_finish() {
     let cluster = Cluster::start("drain", 1, &[]);
-    let (mut busy, mut idle) = (connect(cluster.port).await, connect(cluster.port).await);
+    let mut busy = connect(cluster.port).await;
+    let mut idle = connect(cluster.port).await;
     busy.query_drop("CREATE DATABASE d").await.unwrap();
     busy.query_drop("CREATE TABLE d.t (id INT PRIMARY KEY)")
         .await
@@ -386,7 +387,8 @@ async fn server_whose_owner_cannot_be_read_is_not_added() {
 async fn proxy_is_not_fenced_while_a_killed_connection_still_commits() {
     let cluster = Cluster::start("unkillable", 1, &[]);
     let port = cluster.shard_port;
-    let (user, password) = ("root", "");
+    let user = "root";
+    let password = "";
     let root = crate::distributed_txn::undo::fixture::Account {
         port,
         user,
@@ -394,7 +396,8 @@ async fn proxy_is_not_fenced_while_a_killed_connection_still_commits() {
     };
     let mut server = root.connect().await;
     let manager = shard::account::ManagementConn::connect(&root.login()).await;
-    let (mut manager, name) = (manager.unwrap(), shard::account::AccountName::own(9999));
+    let mut manager = manager.unwrap();
+    let name = shard::account::AccountName::own(9999);
     manager.create(name, "p").await.unwrap();
     let setup = format!("CREATE DATABASE d; CREATE TABLE d.t (a INT); GRANT ALL ON d.* TO {name}");
     server.query_drop(setup).await.unwrap();

@@ -33,10 +33,8 @@ struct Rig {
 
 impl Rig {
     async fn new(name: &str) -> Rig {
-        let (cluster, faults) = (
-            Cluster::start(name, 1, &["--postgres", "1", "--meta", "1"]),
-            FaultInjector::default(),
-        );
+        let cluster = Cluster::start(name, 1, &["--postgres", "1", "--meta", "1"]);
+        let faults = FaultInjector::default();
         let relay = faults
             .start_relay(cluster.shard_port, cluster.dir.join("shards/s1/pid"))
             .await
@@ -74,7 +72,8 @@ impl Rig {
 
     fn proxy(&mut self) -> ProxyProcess {
         self.proxies += 1;
-        let (name, dir) = (format!("p{}", self.proxies), self.cluster.dir.display());
+        let name = format!("p{}", self.proxies);
+        let dir = self.cluster.dir.display();
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
         let meta = format!(
             "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{dir}/token\"\ndir = \"{dir}/{name}\"\nname = \
@@ -94,7 +93,8 @@ impl Rig {
 
     /// Starts the servers that are down, and waits until no branch is in doubt.
     async fn settle(&self) {
-        let (cluster, mut quiet) = (&self.cluster, 0);
+        let cluster = &self.cluster;
+        let mut quiet = 0;
         eventually("no branch is in doubt", async || {
             let prepared = psql_at(
                 cluster,
@@ -142,7 +142,9 @@ async fn transfer(port: u16, first: &str, number: u32) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfers_between_the_engines_are_atomic() {
     let mut rig = Rig::new("pg-commit").await;
-    let (mut proxy, mut acknowledged, mut number) = (rig.proxy(), Vec::new(), 0);
+    let mut proxy = rig.proxy();
+    let mut acknowledged = Vec::new();
+    let mut number = 0;
     let tables = [
         "CREATE TABLE p (tx INT PRIMARY KEY)",
         "CREATE TABLE m (tx INT PRIMARY KEY) SHARD BY SINGLE ON s1",
@@ -198,16 +200,15 @@ async fn transfers_between_the_engines_are_atomic() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn warehouses_stay_consistent_on_both_engines() {
     let mut rig = Rig::new("pg-tpcc").await;
-    let (survivor, mut committed) = (rig.proxy(), 0);
+    let survivor = rig.proxy();
+    let mut committed = 0;
     let mut c = log_in(survivor.port).await.unwrap();
     let schema = tpcc::schema(" ON (s1, pg1)");
     run(&mut c, &Vec::from_iter(schema.iter().map(String::as_str))).await;
     for round in 0..by_tier(1, 12) {
         let victim = rig.proxy();
-        let (text, action) = (
-            STEPS[round % STEPS.len()].1,
-            FaultAction::KillAfter(victim.pid()),
-        );
+        let text = STEPS[round % STEPS.len()].1;
+        let action = FaultAction::KillAfter(victim.pid());
         rig.faults.arm([FaultRule {
             text,
             after: 3,

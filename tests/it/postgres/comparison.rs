@@ -107,10 +107,8 @@ async fn corpora_agree() {
 async fn random_statements_agree() {
     let mut tally = random::Tally::default();
     for seed in random::seeds_or(by_tier(6..7, 6..12)) {
-        let (ours, theirs) = (
-            connect(shared().port).await,
-            connect(plain().shard_port).await,
-        );
+        let ours = connect(shared().port).await;
+        let theirs = connect(plain().shard_port).await;
         tally += random::compare_placed(("on_pg_random", seed), (ours, theirs), placed).await;
     }
     tally.check_refusals(5);

@@ -18,10 +18,8 @@ impl Standby {
     /// Copies the server at `primary`. It runs as the same user, and with the same program, as pg1.
     async fn of(cluster: &Cluster, program: &std::path::Path, primary: u16) -> Standby {
         let port = free_port();
-        let (data, owner) = (
-            cluster.dir.join(format!("standby{port}")),
-            cluster.dir.join("postgres/pg1/data").metadata().unwrap(),
-        );
+        let data = cluster.dir.join(format!("standby{port}"));
+        let owner = cluster.dir.join("postgres/pg1/data").metadata().unwrap();
         let copied = client(cluster, primary, "pg_basebackup")
             .args(["-R", "-c", "fast", "--no-sync", "-D"])
             .arg(&data)
@@ -69,10 +67,8 @@ pub(super) fn quit(pid: &str) {
 #[tokio::test]
 async fn a_new_primary_is_followed_only_after_synchronous_commits() {
     let cluster = Cluster::start("pg-failover", 1, &["--postgres", "1"]);
-    let (mut c, first) = (
-        database(&cluster, "followed").await,
-        port_of(&cluster, "pg1"),
-    );
+    let mut c = database(&cluster, "followed").await;
+    let first = port_of(&cluster, "pg1");
     let pid = std::fs::read_to_string(cluster.dir.join("postgres/pg1/pid")).unwrap();
     let program = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
     let program = std::path::Path::new(program.split('\0').next().unwrap());

@@ -16,7 +16,8 @@ const CHECKSUM: &str = "SELECT COUNT(*), BIT_XOR(CRC32(CONCAT_WS(',', id, k, d, 
 
 /// Inserts, updates and deletes the rows with negative ids until `stop`. Returns those that must exist.
 async fn write(port: u16, stop: Arc<AtomicBool>) -> BTreeMap<i64, i64> {
-    let (mut c, mut rows) = (connect(port).await, BTreeMap::new());
+    let mut c = connect(port).await;
+    let mut rows = BTreeMap::new();
     for n in (1..).take_while(|_| !stop.load(Ordering::Relaxed)) {
         let id = -1 - n * 7 % 50;
         let sql = if n % 3 == 0 {
@@ -71,10 +72,8 @@ async fn a_table_moves_to_postgresql_and_back_under_load() {
         "the rows on s1 whose d has a zero",
     );
     run(&mut c, &["UPDATE t SET d = NULL WHERE id = 1"]).await;
-    let (checksum, stop) = (
-        shown(&mut c, CHECKSUM).await,
-        Arc::new(AtomicBool::new(false)),
-    );
+    let checksum = shown(&mut c, CHECKSUM).await;
+    let stop = Arc::new(AtomicBool::new(false));
     let writer = tokio::spawn(write(cluster.port, stop.clone()));
     let ctl = |args: &[&str]| tokio::task::block_in_place(|| ctl_ok(&cluster, args));
     for (rule, on_pg1) in [

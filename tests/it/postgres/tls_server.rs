@@ -31,7 +31,8 @@ fn command(home: &Path, program: &str) -> Command {
 
 impl TlsServer {
     pub async fn start(dir: &Path) -> Self {
-        let (home, port) = (dir.join("postgres"), free_port());
+        let home = dir.join("postgres");
+        let port = free_port();
         std::fs::create_dir(&home).unwrap();
         let owner = (home.metadata().unwrap().uid() == 0).then_some(NOBODY);
         chown(&home, owner, None).unwrap();

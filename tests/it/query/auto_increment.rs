@@ -66,7 +66,8 @@ async fn insert_ids_match_a_single_server() {
                 .await
                 .unwrap();
             theirs.query_drop(TABLE).await.unwrap();
-            let (mut a, mut b) = (Vec::new(), Vec::new());
+            let mut a = Vec::new();
+            let mut b = Vec::new();
             for sql in [
                 "INSERT INTO t (u, m, v) VALUES (1, 1, 1)",
                 "INSERT IGNORE INTO t (u, m, v) VALUES (1, 1, 2)",

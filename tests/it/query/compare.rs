@@ -115,7 +115,9 @@ impl Seen {
                 c.3 &= !KEY_FLAGS & !PART_KEY_FLAG & !AUTO_INCREMENT_FLAG;
                 c.5 %= DECIMALS_UNKNOWN_ON_MYSQL;
                 if c.0.starts_with('@') {
-                    (c.2, c.3, c.4) = (0, 0, 0);
+                    c.2 = 0;
+                    c.3 = 0;
+                    c.4 = 0;
                     for row in rows.iter_mut() {
                         row[i] = Value::from(row[i].as_sql(true).trim_matches('\''));
                     }
@@ -263,7 +265,8 @@ pub struct Pair {
 
 impl Pair {
     pub async fn new(database: &str) -> Pair {
-        let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+        let ours = connect(shared().port);
+        let theirs = connect(plain().shard_port);
         Self::between(ours.await, theirs.await, database).await
     }
 

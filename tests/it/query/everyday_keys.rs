@@ -29,7 +29,8 @@ impl Sessions {
     }
 
     async fn new(database: &str) -> Self {
-        let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+        let ours = connect(shared().port);
+        let theirs = connect(plain().shard_port);
         Self::between(ours.await, theirs.await, database).await
     }
 
@@ -151,7 +152,8 @@ pub async fn check_ids(both: &mut Sessions, calls: &[&str]) {
     }
     for call in calls {
         for n in 0..4 {
-            let (uuid, other) = (format!("{UUID}{n}"), format!("{UUID}{}", n + 4));
+            let uuid = format!("{UUID}{n}");
+            let other = format!("{UUID}{}", n + 4);
             let literal = call.replace('?', &format!("'{uuid}'"));
             both.planned(
                 &format!("INSERT INTO b VALUES ({literal})"),

@@ -332,7 +332,8 @@ async fn a_killed_subquery_ends_on_its_shard() {
 async fn definition_lookups_are_limited_to_four_per_worker_and_shard() {
     let cluster = Cluster::start("few-ask", 2, &[]);
     let one = [("SHARDWRIGHT_PROXY__WORKERS", "1")];
-    let (servers, users) = (servers_of(&cluster, 2), crate::security::logins::users());
+    let servers = servers_of(&cluster, 2);
+    let users = crate::security::logins::users();
     let proxy = ProxyProcess::start_with_env("few-ask", &servers, &users, &one);
     let client = || connect_as(proxy.port, "both", crate::security::logins::PASSWORD);
     let create = "CREATE TABLE d.e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY HASH (id)";
@@ -421,7 +422,8 @@ async fn shard_crash_gives_an_error_instead_of_a_partial_result() {
     assert_eq!(count(&mut c).await, 50);
     // One shard has sent its rows, and the other is about to.
     let port = servers_of(&cluster, 2)[1].port;
-    let (mut locker, mut shard) = (connect(port).await, connect(port).await);
+    let mut locker = connect(port).await;
+    let mut shard = connect(port).await;
     locker.query_drop("LOCK TABLES gone.t WRITE").await.unwrap();
     let dies = async {
         wait_for_statements(&mut shard, "FROM `gone`.`t`", 1).await;

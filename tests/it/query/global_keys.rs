@@ -26,7 +26,8 @@ pub async fn shards_of(cluster: &Cluster, shards: u16) -> Vec<Conn> {
 /// Asserts that no two rows of the tables have the same `email`, and that each has an index entry. Returns
 /// the number of entries without a row.
 pub async fn check_emails(shards: &mut [Conn], database: &str, tables: &[&str]) -> usize {
-    let (mut rows, mut entries) = (BTreeSet::new(), BTreeSet::new());
+    let mut rows = BTreeSet::new();
+    let mut entries = BTreeSet::new();
     for shard in shards {
         let weights = |column: &str, table: &str| {
             format!(
@@ -75,10 +76,8 @@ async fn random_writes_agree_with_a_single_server_in_both_modes() {
     for mode in ["xa", "compensating"] {
         cluster.set("transaction_mode", mode);
         for seed in 0..by_tier(1, 3) {
-            let (ours, theirs) = (
-                connect(cluster.port).await,
-                connect(plain().shard_port).await,
-            );
+            let ours = connect(cluster.port).await;
+            let theirs = connect(plain().shard_port).await;
             let database = format!("global_{mode}_{seed}");
             let seed = seed + u64::from(mode == "xa") * 100;
             random::compare((seed, by_tier(300, 2_000)), &database, ours, theirs).await;

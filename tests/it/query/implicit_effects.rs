@@ -18,7 +18,8 @@ async fn tables() -> (Conn, String) {
 
 #[tokio::test]
 async fn results_match_a_single_server() {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "unseen").await;
     pair.file("implicit_effects").await;
     pair.check(100);
@@ -26,7 +27,8 @@ async fn results_match_a_single_server() {
 
 #[tokio::test]
 async fn tokens_are_parsed_as_on_a_server() {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "misread").await;
     pair.file("ambiguous_syntax").await;
     pair.check(60);

@@ -206,10 +206,8 @@ fn execute(raw: &mut Raw, id: [u8; 4], kind: u8, value: &[u8]) -> Response {
 
 #[test]
 fn parameters_of_every_type_match_the_same_rows_as_on_a_single_server() {
-    let (mut ours, mut theirs) = (
-        Raw::log_in_at(shared().port),
-        Raw::log_in_at(plain().shard_port),
-    );
+    let mut ours = Raw::log_in_at(shared().port);
+    let mut theirs = Raw::log_in_at(plain().shard_port);
     let mut both = |sql: &str| {
         for raw in [&mut ours, &mut theirs] {
             query(raw, sql).unwrap_or_else(|code| panic!("{sql}: {code}"));
@@ -233,7 +231,8 @@ fn parameters_of_every_type_match_the_same_rows_as_on_a_single_server() {
             both(&format!("INSERT INTO t{n} VALUES ({literal})"));
         }
     }
-    let (mut found, mut stored) = (0, 0);
+    let mut found = 0;
+    let mut stored = 0;
     for (n, (key, _)) in KEYS.iter().enumerate() {
         let select = format!("SELECT k FROM t{n} WHERE k = ?");
         let insert = format!("INSERT INTO s{n} VALUES (?)");
@@ -432,7 +431,8 @@ async fn non_ascii_keys_work_under_case_insensitive_collations() {
         for (n, name) in names.into_iter().enumerate() {
             let sql = "INSERT INTO t VALUES (?, ?)";
             let [here, there] = [&mut c, &mut one].map(|c| c.exec_drop(sql, (name, n)));
-            let (here, there) = (here.await, there.await);
+            let here = here.await;
+            let there = there.await;
             assert_eq!(here.is_ok(), there.is_ok(), "{collation} {name}: {here:?}");
         }
         let rows = "SELECT COUNT(*) FROM t";

@@ -33,7 +33,8 @@ async fn plan_of(c: &mut Conn, sql: &str) -> String {
 
 #[tokio::test]
 async fn queries_that_a_single_server_rejects_are_not_merged() {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "regrouped").await;
     pair.file("rewritten_grouping").await;
     pair.check(200);
@@ -133,7 +134,8 @@ async fn rows_beyond_the_limit_are_not_left_on_connections() {
     assert_eq!(grouped.iter().map(|g| g.1).sum::<u32>(), 20_000);
     let mut tasks = Vec::new();
     for n in 0..8usize {
-        let (db, all) = (db.clone(), all.clone());
+        let db = db.clone();
+        let all = all.clone();
         tasks.push(tokio::spawn(async move {
             let mut c = connect(shared().port).await;
             c.query_drop(format!("USE {db}")).await.unwrap();
@@ -200,7 +202,8 @@ async fn deadlock_between_two_locking_merges_is_detected() {
     fill(&mut a, 50).await;
     let mut b = connect(shared().port).await;
     b.query_drop(format!("USE {db}")).await.unwrap();
-    let (first, second) = (id_on(&mut a, "s1").await, id_on(&mut a, "s2").await);
+    let first = id_on(&mut a, "s1").await;
+    let second = id_on(&mut a, "s2").await;
     for (c, id) in [(&mut a, first), (&mut b, second)] {
         c.query_drop("BEGIN").await.unwrap();
         let lock = format!("UPDATE t SET v = -1 WHERE id = {id}");

@@ -267,7 +267,8 @@ async fn table_names_are_case_insensitive() {
         ("Writes", respelled(Corpus::file("writes")), 150),
         ("Views", respelled(views), 150),
     ] {
-        let (ours, theirs) = (connect(cluster.port).await, connect(plain.shard_port).await);
+        let ours = connect(cluster.port).await;
+        let theirs = connect(plain.shard_port).await;
         let mut pair = Pair::between(ours, theirs, name).await;
         pair.run(&corpus).await;
         pair.check(at_least);
@@ -304,10 +305,8 @@ async fn privileges_refusals_and_admin_commands_ignore_case() {
 
 /// Waits until the result of a cross-shard `COUNT(*)`, a number or an error, contains `text`.
 async fn wait_for(cluster: &Cluster, table: &str, text: &str) {
-    let (sql, until) = (
-        format!("SELECT COUNT(*) FROM {table}"),
-        Instant::now() + TIMEOUT,
-    );
+    let sql = format!("SELECT COUNT(*) FROM {table}");
+    let until = Instant::now() + TIMEOUT;
     loop {
         let read = async {
             try_connect(cluster.port, "root", "")

@@ -290,10 +290,8 @@ impl DiffTest {
             return None;
         }
         let ours = run_and_roll_back(&mut self.ours, sql, prepared).await;
-        let (text, differs) = (
-            shown(sql, prepared),
-            !ours.is_refusal() && !ours.agrees_with(&theirs, sql),
-        );
+        let text = shown(sql, prepared);
+        let differs = !ours.is_refusal() && !ours.agrees_with(&theirs, sql);
         differs.then(|| {
             format!(
                 "{text}\n  ours:   {}\n  theirs: {}",
@@ -449,7 +447,8 @@ pub fn seeds_or(usual: Range<u64>) -> Range<u64> {
 async fn random_statements_agree() {
     let mut tally = Tally::default();
     for seed in seeds() {
-        let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+        let ours = connect(shared().port);
+        let theirs = connect(plain().shard_port);
         tally += compare(seed, ours.await, theirs.await).await;
     }
     tally.check_refusals(3);
@@ -457,7 +456,8 @@ async fn random_statements_agree() {
 
 /// Creates and fills the tables on the shared proxy and on the plain server.
 async fn filled(name: &str, seed: u64) -> (DiffTest, Grammar) {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     filled_on(name, seed, ours.await, theirs.await).await
 }
 
@@ -472,7 +472,10 @@ async fn filled_on(name: &str, seed: u64, ours: Conn, theirs: Conn) -> (DiffTest
 
 #[tokio::test]
 async fn nested_reads_agree() {
-    let (mut succeeded, mut with_rows, mut refused, mut all) = (0, 0, 0, 0);
+    let mut succeeded = 0;
+    let mut with_rows = 0;
+    let mut refused = 0;
+    let mut all = 0;
     let mut different = Vec::new();
     for seed in seeds_or(1..4) {
         let (mut test, _) = filled("nested", seed).await;
@@ -482,7 +485,8 @@ async fn nested_reads_agree() {
         }
         let mut reads = nested_queries::Reads::new(Rng(seed));
         for _ in 0..statements() {
-            let (sql, prepared) = (reads.statement(), reads.rng.chance(40));
+            let sql = reads.statement();
+            let prepared = reads.rng.chance(40);
             // Reads change no state that a report would have to mention.
             test.session_log.clear();
             all += 1;
@@ -549,7 +553,8 @@ async fn update_and_delete_warnings_agree() {
     for seed in seeds_or(1..3) {
         let (mut test, mut grammar) = filled("warned", seed).await;
         for _ in 0..statements() / 5 {
-            let (sql, prepared) = (grammar.dml_with_warnings(), grammar.rng.chance(40));
+            let sql = grammar.dml_with_warnings();
+            let prepared = grammar.rng.chance(40);
             warnings += test.run(&sql, prepared).await.warnings.len();
         }
         test.compare_tables().await;

@@ -262,10 +262,8 @@ async fn writes_without_where_are_refused_if_configured() {
 
 #[tokio::test]
 async fn errors_and_warnings_use_the_row_numbers_of_the_statement() {
-    let (mut ours, mut theirs) = (
-        connect(shared().port).await,
-        connect(plain().shard_port).await,
-    );
+    let mut ours = connect(shared().port).await;
+    let mut theirs = connect(plain().shard_port).await;
     let mut seen = Vec::new();
     for (c, rule) in [(&mut ours, " SHARD BY HASH (k)"), (&mut theirs, "")] {
         let table = format!("CREATE TABLE rn (k INT PRIMARY KEY, e ENUM('a', 'b')){rule}");

@@ -31,7 +31,8 @@ async fn number(c: &mut Conn, sql: &[u8]) -> i64 {
 #[tokio::test]
 async fn whitespace_and_names_in_other_character_sets() {
     // A table with a non-ASCII name in any database changes what is refused.
-    let (cluster, db) = (Cluster::start("latin1-names", 2, &[]), "d");
+    let cluster = Cluster::start("latin1-names", 2, &[]);
+    let db = "d";
     let mut c = connect(cluster.port).await;
     c.query_drop("CREATE DATABASE d; USE d").await.unwrap();
     let mut c = with_table(c).await;

@@ -49,7 +49,8 @@ async fn backfill_does_not_block_writers_and_constraint_names_do_not_collide() {
     let ctl = |args: &[&str]| {
         crate::operation::shardctl::ctl_at(cluster.admin, &[&["reshard"], args].concat())
     };
-    let (mut a, mut b) = (connect(cluster.port).await, connect(cluster.port).await);
+    let mut a = connect(cluster.port).await;
+    let mut b = connect(cluster.port).await;
     check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
     super::constraint_names::check_constraint_names_survive(&mut a, &ctl).await;
     cluster.stop();

@@ -30,7 +30,8 @@ async fn hot_partitions_are_found_and_moved() {
         c.query_drop(sql).await.unwrap();
     }
     let advice = json(&cluster, &["reshard", "advise"]);
-    let (moves, shards) = (&advice[0]["moves"], &advice[0]["shards"]);
+    let moves = &advice[0]["moves"];
+    let shards = &advice[0]["shards"];
     assert_eq!(moves.as_array().unwrap().len(), 1, "{advice}");
     let partition = moves[0]["partition"].as_str().unwrap();
     assert!(

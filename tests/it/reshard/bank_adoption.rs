@@ -160,7 +160,8 @@ async fn bank_is_adopted_and_sharded_under_load() {
     let standalone = Cluster::start("bank-server", 1, &[]);
     let mut direct = connect(standalone.shard_port).await;
     load(&mut direct).await;
-    let ((rows, money), payments) = (totals(&mut direct).await, last_payments(&mut direct).await);
+    let (rows, money) = totals(&mut direct).await;
+    let payments = last_payments(&mut direct).await;
 
     let cluster = Cluster::start("bank-adoption", 2, &[]);
     let port = standalone.shard_port.to_string();

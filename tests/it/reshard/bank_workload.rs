@@ -68,13 +68,12 @@ async fn client(port: u16, accounts: u64, number: u64, shared: Arc<Shared>) {
         let mode = "SET shardwright_transaction_mode = compensating";
         c.query_drop(mode).await.unwrap();
     }
-    let (mut seed, mut inserted) = (number * 7_919 + 1, 0);
+    let mut seed = number * 7_919 + 1;
+    let mut inserted = 0;
     while !shared.stop.load(Ordering::Relaxed) {
         pace().await;
-        let (from, to) = (
-            next_random(&mut seed) % accounts,
-            next_random(&mut seed) % accounts,
-        );
+        let from = next_random(&mut seed) % accounts;
+        let to = next_random(&mut seed) % accounts;
         match transfer(&mut c, from.min(to), from.max(to)).await {
             Ok(()) => drop(shared.transfers.fetch_add(1, Ordering::Relaxed)),
             Err(Error::Server(e)) if RETRYABLE.contains(&e.code) => {

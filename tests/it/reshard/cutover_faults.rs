@@ -110,7 +110,8 @@ impl FaultyCluster {
     async fn route_through_relays(&self) {
         if json(&self.cluster, &["shard", "list"])[0]["port"] != self.relayed_shards[0]["port"] {
             for shard in self.relayed_shards.as_array().unwrap() {
-                let (name, port) = (shard["name"].as_str().unwrap(), shard["port"].to_string());
+                let name = shard["name"].as_str().unwrap();
+                let port = shard["port"].to_string();
                 let add = ["shard", "add", name, "127.0.0.1", "--port", &port, "--yes"];
                 ctl_ok(&self.cluster, &add);
             }

@@ -29,7 +29,8 @@ const TABLES: [&str; 10] = [
 /// Inserts parent and child rows, then deletes them children first, until `stop` is set. Returns the number
 /// of rounds.
 async fn insert_and_delete(port: u16, stop: Arc<AtomicBool>) -> u32 {
-    let (mut c, mut rounds) = (connect(port).await, 0);
+    let mut c = connect(port).await;
+    let mut rounds = 0;
     while !stop.load(Ordering::Relaxed) {
         rounds += 1;
         let id = 1_000 + rounds % 50;

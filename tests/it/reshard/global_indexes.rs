@@ -88,7 +88,8 @@ const USERS: [&str; 4] = [
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn indexes_are_built_moved_and_dropped_by_resharding() {
     let cluster = Cluster::start("reshard-indexes", 2, &[]);
-    let (mut c, mut shards) = (connect(cluster.port).await, direct(&cluster, 2).await);
+    let mut c = connect(cluster.port).await;
+    let mut shards = direct(&cluster, 2).await;
     run(&mut c, &USERS).await;
     start(&cluster, &["--rule", "g.u", "HASH (id)"]);
     assert_eq!(states(&cluster), ["uq_at:public", "uq_email:public"]);
@@ -185,7 +186,8 @@ async fn import(cluster: &Cluster, shards: &mut [Conn]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn direct_writes_are_found_and_repaired() {
     let cluster = Cluster::start("index-repair", 2, &[]);
-    let (mut c, mut shards) = (connect(cluster.port).await, direct(&cluster, 2).await);
+    let mut c = connect(cluster.port).await;
+    let mut shards = direct(&cluster, 2).await;
     run(&mut c, &USERS[..2]).await;
     import(&cluster, &mut shards).await;
     assert_duplicate(&mut c, "INSERT INTO t (shop, code) VALUES (1, 'c')", "code").await;

@@ -30,7 +30,8 @@ pub struct Ledger {
 
 /// Chooses a writer's next change. Returns the row id, its new value and the statement.
 fn change(expected: &ExpectedRows, first: u64, step: u64) -> (u64, Option<String>, String) {
-    let (new, value) = (first + step, format!("step {step}"));
+    let new = first + step;
+    let value = format!("step {step}");
     // Skip rows whose last response was lost: that statement may still take effect.
     let mut own = expected.range(first + step * (step % 97) / 97..new);
     let old = own.find(|(_, values)| matches!(values[..], [Some(_)]));

@@ -12,7 +12,8 @@ async fn start_replication(source: u16, replica: &mut Conn) {
     let mut primary = connect(source).await;
     let log: Option<Row> = primary.query_first("SHOW MASTER STATUS").await.unwrap();
     let log = log.unwrap();
-    let (file, position): (String, u64) = (log.get(0).unwrap(), log.get(1).unwrap());
+    let file: String = log.get(0).unwrap();
+    let position: u64 = log.get(1).unwrap();
     let change = format!(
         "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {source}, MASTER_USER = 'root', \
          MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {position}"
@@ -33,7 +34,8 @@ async fn lag_seconds(replica: &mut Conn) -> Option<u64> {
 async fn backfill_waits_for_lagging_replicas() {
     let cluster = Cluster::start("late", 2, &[]);
     let other = Cluster::start("follower", 1, &[]);
-    let (mut c, mut replica) = (connect(cluster.port).await, connect(other.shard_port).await);
+    let mut c = connect(cluster.port).await;
+    let mut replica = connect(other.shard_port).await;
     start_replication(cluster.shard_port, &mut replica).await;
     let statements = [
         "CREATE DATABASE late",

@@ -32,7 +32,8 @@ fn wait_for_error(cluster: &Cluster, text: &str) {
 
 /// Moves a tenant of 1,000 rows out of a table of `rows`, and counts the rows that the servers write.
 async fn check_rows_written(cluster: &Cluster, rows: u64) {
-    let (table, mut shards) = (format!("m.t{rows}"), direct(cluster).await);
+    let table = format!("m.t{rows}");
+    let mut shards = direct(cluster).await;
     let create = format!(
         "CREATE TABLE {table} (id INT PRIMARY KEY, tenant INT, v VARCHAR(40), KEY (tenant)) \
          SHARD BY HASH (tenant) ON (s1) TRUST UNIQUE (id)"
@@ -114,10 +115,8 @@ async fn unsuitable_moves_swap_tables_and_obstacles_postpone_the_cutover() {
         "INSERT INTO n VALUES ('é')",
     ];
     run(&mut c, &statements).await;
-    let (list, parent) = (
-        ["--partition", "m.t", "a", "s2"],
-        ["--key", "m.p", "1", "s2"],
-    );
+    let list = ["--partition", "m.t", "a", "s2"];
+    let parent = ["--key", "m.p", "1", "s2"];
     assert_plan(&cluster, &parent, "m.c has the cascading foreign key");
     let trigger = "CREATE TRIGGER one BEFORE INSERT ON p FOR EACH ROW SET NEW.v = 1";
     run(&mut c, &["DROP TABLE c", trigger]).await;

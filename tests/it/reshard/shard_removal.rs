@@ -72,7 +72,8 @@ impl Client {
 
 /// Writes to a reference table and immediately reads it in a new session, which any shard may serve.
 async fn writes_and_reads(port: u16, progress: Arc<Progress>) {
-    let (mut writer, mut rows) = (connect(port).await, 0);
+    let mut writer = connect(port).await;
+    let mut rows = 0;
     while progress.should_continue().await {
         rows += 1;
         let insert = format!("INSERT INTO home.log VALUES ('{rows}')");
@@ -98,10 +99,8 @@ async fn sees_its_own_writes(port: u16, id: u32, progress: Arc<Progress>) {
     let mut n = 0;
     while progress.should_continue().await {
         n += 1;
-        let (update, select) = (
-            format!("UPDATE city SET name = '{n}' WHERE id = {id}"),
-            format!("SELECT name FROM city WHERE id = {id}"),
-        );
+        let update = format!("UPDATE city SET name = '{n}' WHERE id = {id}");
+        let select = format!("SELECT name FROM city WHERE id = {id}");
         let mut written = true;
         for sql in ["BEGIN", "SELECT 1", &update] {
             written = written && c.query_drop(sql).await.is_ok();
@@ -292,7 +291,8 @@ async fn cycle_named_lock(
     stop: Arc<AtomicBool>,
     count: Arc<AtomicU32>,
 ) -> Vec<HoldInterval> {
-    let (mut c, mut held) = (connect(port).await, Vec::new());
+    let mut c = connect(port).await;
+    let mut held = Vec::new();
     while !stop.load(Ordering::Relaxed) {
         let got: Result<Option<u8>, _> = c.query_first("SELECT GET_LOCK('one at a time', 5)").await;
         let from = Instant::now();

@@ -44,12 +44,11 @@ async fn cutover_fails_no_compensating_transaction() {
     )
     .await;
 
-    let (stops, commits) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU32::new(0)),
-    );
+    let stops = Arc::new(AtomicBool::new(false));
+    let commits = Arc::new(AtomicU32::new(0));
     let writer = tokio::spawn({
-        let (stops, commits) = (stops.clone(), commits.clone());
+        let stops = stops.clone();
+        let commits = commits.clone();
         async move {
             while !stops.load(Ordering::Relaxed) {
                 run(&mut c, &TRANSFER).await;

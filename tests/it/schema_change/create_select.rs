@@ -34,7 +34,8 @@ async fn job(c: &mut Conn) -> Option<u64> {
 /// Starts a statement that blocks on a row of `u`. Returns the lock holder, the blocked session's id and its
 /// task.
 async fn start_blocked(port: u16, sql: &'static str) -> (Conn, u32, tokio::task::JoinHandle<bool>) {
-    let (mut holder, mut c) = (session(port).await, session(port).await);
+    let mut holder = session(port).await;
+    let mut c = session(port).await;
     run(
         &mut holder,
         &["BEGIN", "UPDATE u SET cc = cc + 1 WHERE k = 2"],

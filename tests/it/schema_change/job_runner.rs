@@ -257,7 +257,8 @@ async fn import_finishes_by_itself_after_its_proxy_is_killed() {
     }
     let proxy = f.proxies.add_with("second", "", true);
     run(&mut f.shards[1], &["BEGIN", "DELETE FROM bank.old"]).await;
-    let (admin, token) = (proxy.admin, f.proxies.admin_token_file());
+    let admin = proxy.admin;
+    let token = f.proxies.admin_token_file();
     let import = move || {
         let args = [
             "table",

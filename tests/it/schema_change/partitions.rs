@@ -33,10 +33,8 @@ pub async fn partitions(c: &mut Conn, table: &str) -> Vec<String> {
     let create = shown.unwrap().1;
     let rule = create.split_once("SHARD BY").unwrap().1;
     let one = |text: &str| {
-        let (name, shard) = (
-            text.split(' ').next().unwrap(),
-            text.split_once(" ON ").unwrap().1,
-        );
+        let name = text.split(' ').next().unwrap();
+        let shard = text.split_once(" ON ").unwrap().1;
         format!("{name}@{}", &shard[..2])
     };
     rule.split("PARTITION ").skip(1).map(one).collect()
@@ -176,7 +174,8 @@ pub async fn large_partitions_are_deleted_in_chunks(c: &mut Conn) {
 
 #[tokio::test]
 async fn statements_behave_as_on_a_partitioned_table() {
-    let ((mut c, _), mut single) = (database().await, connect(plain().shard_port).await);
+    let (mut c, _) = database().await;
+    let mut single = connect(plain().shard_port).await;
     run(
         &mut single,
         &["CREATE DATABASE partitioned", "USE partitioned"],
@@ -252,7 +251,8 @@ async fn default_partitions_global_indexes_and_native_partitions() {
 
 #[tokio::test]
 async fn tables_of_a_group_share_partitions_but_not_the_loss_of_rows() {
-    let ((mut c, name), (mut elsewhere, _)) = (database().await, database().await);
+    let (mut c, name) = database().await;
+    let (mut elsewhere, _) = database().await;
     let table = |name: &str, more: &str| {
         format!("CREATE TABLE {name} (k INT PRIMARY KEY{more}) {TWO_RANGES}")
     };
@@ -339,7 +339,8 @@ async fn drop_waits_for_writers_of_the_partition_and_fences_only_its_keys() {
         ],
     )
     .await;
-    let (mut dba, mut other) = (connect(shared().port).await, connect(shared().port).await);
+    let mut dba = connect(shared().port).await;
+    let mut other = connect(shared().port).await;
     let drop = format!("ALTER TABLE {name}.t DROP PARTITION a");
     let dropping = tokio::spawn(async move { dba.query_drop(drop).await });
     until_row_lock_waits(shared(), &name, 1).await;

@@ -180,7 +180,8 @@ async fn statements_of_a_packet_are_tokenized_one_at_a_time() {
 #[test]
 fn a_server_belongs_to_one_cluster() {
     let dir = TestDir::new("second-cluster");
-    let ([native, _], at) = (verifiers("pw"), dir.display());
+    let [native, _] = verifiers("pw");
+    let at = dir.display();
     let text = format!(
         "[proxy]\nlisten = \"127.0.0.1:{}\"\n[meta]\ndir = \"{at}/meta\"\n\
          [admin]\nlisten = \"127.0.0.1:{}\"\n\

@@ -22,7 +22,9 @@ async fn new_events(c: &mut Conn, file: &Path) -> Vec<String> {
     let events = Vec::from_iter(text().lines().map(parse).filter(|e| e["event"] == "dml"));
     std::fs::write(file, "").unwrap();
     let show = |e: &Value| {
-        let (user, text, dml) = (&e["user"], &e["text"], &e["dml"]);
+        let user = &e["user"];
+        let text = &e["text"];
+        let dml = &e["dml"];
         format!("{user}: {text}; {}; {}", dml["tables"], dml["rows"]).replace('"', "")
     };
     events.iter().map(show).collect()
@@ -31,10 +33,8 @@ async fn new_events(c: &mut Conn, file: &Path) -> Vec<String> {
 #[tokio::test]
 async fn dml_is_audited_by_table_and_by_user() {
     let dir = TestDir::new("dml-audit");
-    let (file, token) = (
-        dir.join("audit.log"),
-        secret_file(&dir, "token", "a-token-for-the-settings"),
-    );
+    let file = dir.join("audit.log");
+    let token = secret_file(&dir, "token", "a-token-for-the-settings");
     let env = [
         ("SHARDWRIGHT_AUDIT__FILE", file.to_str().unwrap()),
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", &token),

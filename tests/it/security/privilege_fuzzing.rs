@@ -102,7 +102,8 @@ async fn attempt(c: &mut Conn, sql: &str, prepared: bool) -> Response {
 /// Fuzzes one user. Returns the number of statements that the server denied.
 async fn fuzz_user(n: usize, user: &'static str, seed: u64, count: usize) -> usize {
     let mut grammar = Grammar::new(Rng::new(seed + n as u64), user);
-    let (mut denied, mut history) = (0, Vec::new());
+    let mut denied = 0;
+    let mut history = Vec::new();
     for at in (0..count).step_by(SESSION) {
         let mut ours = connect_as(ctl_cluster().port, user, "p").await;
         let mut theirs = connect_as(plain().shard_port, user, "p").await;

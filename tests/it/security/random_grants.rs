@@ -202,7 +202,8 @@ async fn shown_grants(c: &mut Conn, grantee: &str) -> Vec<String> {
 
 /// Compares `count` statements on a proxy and a plain server, given their ports and superusers' sessions.
 pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: usize) {
-    let (name, mut rng) = (format!("granted{seed}"), Rng::new(seed));
+    let name = format!("granted{seed}");
+    let mut rng = Rng::new(seed);
     let role = format!("{name}role");
     for (n, root) in roots.iter_mut().enumerate() {
         root.query_drop(format!("CREATE DATABASE {name}; USE {name}"))
@@ -218,7 +219,8 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
         );
         root.query_drop(accounts).await.unwrap();
     }
-    let (mut done, mut denied) = (0, 0);
+    let mut done = 0;
+    let mut denied = 0;
     while done < count {
         for _ in 0..2 {
             on_both(&mut roots, &account_statement(&mut rng, &name), &[]).await;
@@ -240,7 +242,8 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
         if on_both(&mut users, &format!("USE {name}"), &history).await {
             continue;
         }
-        let (mut may_be_pinned, mut has_earlier_account) = (false, false);
+        let mut may_be_pinned = false;
+        let mut has_earlier_account = false;
         for _ in 0..20 {
             done += 1;
             let is_ddl = rng.below(25) == 0;

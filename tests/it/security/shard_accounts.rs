@@ -148,10 +148,8 @@ async fn each_start_has_a_minimal_account_and_leaves_none_behind() {
 async fn routine_grants_are_repeated_only_after_the_routine_was_dropped() {
     let cluster = Cluster::start("acc-routines", 2, &[]);
     database(&cluster).await;
-    let (mut root, mut shard) = (
-        connect(cluster.port).await,
-        connect(cluster.shard_port).await,
-    );
+    let mut root = connect(cluster.port).await;
+    let mut shard = connect(cluster.shard_port).await;
     let grant = "GRANT EXECUTE ON PROCEDURE acc_one.p TO caller";
     let call = async || {
         let mut c = connect_as(cluster.port, "caller", "p").await;

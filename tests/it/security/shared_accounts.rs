@@ -48,7 +48,8 @@ pub async fn check_connection_reuse(sessions: &mut [Conn], shard: &mut Conn) {
         let set = format!("SET time_zone = '+0{}:00'", n + 1);
         c.query_drop(set).await.unwrap();
     }
-    let (before, rounds) = (connections(shard).await, 40);
+    let before = connections(shard).await;
+    let rounds = 40;
     for _ in 0..rounds {
         for c in sessions.iter_mut() {
             let add =

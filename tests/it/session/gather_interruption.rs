@@ -28,7 +28,8 @@ struct Fixture {
 impl Fixture {
     async fn new(name: &str) -> Fixture {
         let cluster = Cluster::start(name, 2, &[]);
-        let (mut c, other) = (connect(cluster.port).await, connect(cluster.port).await);
+        let mut c = connect(cluster.port).await;
+        let other = connect(cluster.port).await;
         let setup = [
             "CREATE DATABASE d",
             "USE d",
@@ -39,7 +40,8 @@ impl Fixture {
         ];
         run(&mut c, &setup).await;
         let port = servers_of(&cluster, 2)[1].port;
-        let (holder, shard) = (connect(port).await, connect(port).await);
+        let holder = connect(port).await;
+        let shard = connect(port).await;
         Fixture {
             cluster,
             c,

@@ -55,7 +55,9 @@ impl Readers {
         let responses = Arc::new(AtomicU64::new(0));
         let all_here = Arc::new(tokio::sync::Barrier::new(CLIENTS as usize));
         let tasks = (0..CLIENTS).map(|n| {
-            let (stop, responses, all_here) = (stop.clone(), responses.clone(), all_here.clone());
+            let stop = stop.clone();
+            let responses = responses.clone();
+            let all_here = all_here.clone();
             tokio::spawn(async move {
                 let mut c = connect(port).await;
                 c.query_drop("USE p").await.unwrap();
@@ -103,7 +105,8 @@ async fn pipelined_after_a_second(cluster: &Cluster, sql: &'static str) -> f64 {
     .await;
     let after = counts(cluster).await;
     readers.end().await;
-    let (pipelined, others) = (after.0 - before.0, after.1 - before.1);
+    let pipelined = after.0 - before.0;
+    let others = after.1 - before.1;
     assert!(pipelined + others > 100, "{pipelined} + {others}");
     pipelined as f64 / (pipelined + others) as f64
 }
@@ -182,10 +185,8 @@ async fn check_settings_isolation(cluster: &Cluster) {
             sql
         };
         c.query_drop(set).await.unwrap();
-        let (read, seen) = (
-            "SELECT id FROM h WHERE id = 7",
-            format!("SELECT @@{name} FROM h WHERE id = 7"),
-        );
+        let read = "SELECT id FROM h WHERE id = 7";
+        let seen = format!("SELECT @@{name} FROM h WHERE id = 7");
         for _ in 0..10 {
             let id: Option<u32> = c.query_first(read).await.unwrap();
             let setting: Option<String> = c.query_first(seen.as_str()).await.unwrap();

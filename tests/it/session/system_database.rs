@@ -174,7 +174,8 @@ async fn internal_shard_databases_cannot_become_user_databases() {
 
 #[tokio::test]
 async fn show_databases_like_matches_a_single_server() {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "by_pattern").await;
     pair.read("SHOW DATABASES LIKE 'by_patt%'").await;
     pair.read("SHOW SCHEMAS LIKE 'BY_PATT%'").await;

@@ -19,7 +19,8 @@ pub(super) fn primary(
     catalog: &Catalog,
     id: ShardId,
 ) -> Result<ShardHandle, CutError> {
-    let (name, all) = (catalog.shard_name(id), shards.all());
+    let name = catalog.shard_name(id);
+    let all = shards.all();
     let handle = all.get(name).zip(catalog.shards.get(&id));
     match handle.filter(|(handle, shard)| handle.is_current(shard) && !handle.health.is_down()) {
         Some((handle, _)) => Ok(handle.clone()),
@@ -71,10 +72,8 @@ impl IdleConns {
 
     /// Keeps the connections that have no pending response.
     pub(super) fn put_all(&self, conns: ShardConns) {
-        let (clean, now) = (
-            conns.into_iter().filter(|(_, conn)| !conn.dirty),
-            Instant::now(),
-        );
+        let clean = conns.into_iter().filter(|(_, conn)| !conn.dirty);
+        let now = Instant::now();
         self.idle
             .borrow_mut()
             .extend(clean.map(|(shard, conn)| (shard, conn, now)));

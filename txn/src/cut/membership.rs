@@ -121,7 +121,8 @@ impl ProxyMembership {
         if self.is_announced() {
             return Ok(());
         }
-        let (began, mut incarnation) = (Instant::now(), self.incarnation());
+        let began = Instant::now();
+        let mut incarnation = self.incarnation();
         while incarnation == 0 {
             if began.elapsed() > REGISTRATION_WAIT {
                 return Err(CutError::Unregistered);
@@ -146,7 +147,8 @@ impl ProxyMembership {
         if self.peers.is_alone() {
             return Ok(CutMembers::default());
         }
-        let (own, began) = (self.incarnation(), Instant::now());
+        let own = self.incarnation();
+        let began = Instant::now();
         let listed = self.peers.recent_proxies().await;
         let registered: Incarnations = listed.proxies.iter().map(|p| p.incarnation).collect();
         if !registered.contains(&own) {

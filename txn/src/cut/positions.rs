@@ -82,7 +82,8 @@ impl PositionReader {
             .into_iter()
             .partition(|(_, conn)| conn.engine.has_binlog());
         self.cuts.conns.put_all(logged);
-        let (mut out, mut exporting) = (CutPositions::default(), exporting);
+        let mut out = CutPositions::default();
+        let mut exporting = exporting;
         for (shard, position) in scope.shards.into_iter().zip(positions?) {
             match exporting.remove(&shard) {
                 Some(conn) => drop(out.snapshots.insert(shard, (position, conn))),

@@ -8,7 +8,8 @@ fn thread(server: &str, id: u64) -> Thread {
 }
 
 fn holder(server: &str, id: u64) -> LockHolder {
-    let (thread, transaction) = (thread(server, id), "t".to_string());
+    let thread = thread(server, id);
+    let transaction = "t".to_string();
     LockHolder {
         thread,
         transaction,
@@ -164,7 +165,8 @@ impl Random {
 /// Returns true if `from` transitively waits for `to`, by plain graph search. Nodes in `without` block
 /// nobody.
 fn reaches(edges: &[(u64, u64)], from: u64, to: u64, without: &[u64]) -> bool {
-    let (mut todo, mut seen) = (vec![from], Vec::new());
+    let mut todo = vec![from];
+    let mut seen = Vec::new();
     while let Some(n) = todo.pop() {
         for (_, next) in edges
             .iter()
@@ -194,7 +196,8 @@ fn random_graphs_lose_all_cycles_without_needless_victims() {
             .collect();
         let mut edges = Vec::new();
         for _ in 0..random.below(2 * count) {
-            let (waiter, holder) = (random.below(count), random.below(count));
+            let waiter = random.below(count);
+            let holder = random.below(count);
             if waiter != holder {
                 edges.push((waiter, holder));
             }

@@ -81,7 +81,8 @@ impl CascadeGraph {
         (child, key): (&'l TableName, &'l ForeignKey),
     ) -> Option<Reached<'l>> {
         let first = (child, event.by(key)?);
-        let (mut found, mut next) = (vec![first], 0);
+        let mut found = vec![first];
+        let mut next = 0;
         while let Some(reached) = found.get(next).copied() {
             for (child, key) in self.keys_to(reached) {
                 if *child == self.table {

@@ -84,7 +84,8 @@ impl<'l> Walk<'l> {
         let apart = |path: String| {
             format!("BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {path}END; ")
         };
-        let (lineage, mut paths) = (self.lineage, String::new());
+        let lineage = self.lineage;
+        let mut paths = String::new();
         if event == "delete" {
             for (reached, keys) in self.onward((self.from, RowEvent::Deleted)) {
                 paths += &apart(self.descend(reached, &keys, 1)?);
@@ -127,14 +128,16 @@ impl<'l> Walk<'l> {
         if self.steps > STEPS_MAX {
             return Err(NotUndoable::Cascades(self.from.clone()));
         }
-        let (above, here) = (row(depth - 1), row(depth));
+        let above = row(depth - 1);
+        let here = row(depth);
         let referred = self.lineage.keys_to(reached).flat_map(|(_, k)| &k.referred);
         let columns: BTreeSet<String> = referred.map(|c| c.to_lowercase()).collect();
         let columns = columns
             .iter()
             .map(|c| format!("{WALKED}.{}", quote_name(c)));
         let columns = columns.collect::<Vec<_>>().join(", ");
-        let (mut locks, mut selects) = (String::new(), Vec::new());
+        let mut locks = String::new();
+        let mut selects = Vec::new();
         for key in keys {
             locks += &self.lock_parent(key, &above);
             let children = self.children(reached.0, key, &above) + &self.not_itself(reached, key);
@@ -142,7 +145,8 @@ impl<'l> Walk<'l> {
                 "(SELECT {columns} {children} {ALL_ROWS} LOCK IN SHARE MODE)"
             ));
         }
-        let (selects, body) = (selects.join(" UNION "), self.visit(reached, depth)?);
+        let selects = selects.join(" UNION ");
+        let body = self.visit(reached, depth)?;
         let limit = if keys.len() > 1 { ALL_ROWS } else { "" };
         let body = if body.is_empty() { "DO 0; " } else { &body };
         Ok(format!(
@@ -153,7 +157,9 @@ impl<'l> Walk<'l> {
     /// SQL for one row that a cascade reaches. Its lock records are checked after its children are locked,
     /// when no transaction can add another.
     fn visit(&mut self, reached: Reached<'l>, depth: usize) -> Result<String, NotUndoable> {
-        let (lineage, here, mut body) = (self.lineage, row(depth), String::new());
+        let lineage = self.lineage;
+        let here = row(depth);
+        let mut body = String::new();
         let mut onward = self.onward(reached);
         onward.retain(|_, _| depth < DEPTH_MAX);
         for (further, keys) in &onward {

@@ -53,7 +53,8 @@ pub(super) fn log_definition(column: &Column) -> String {
 /// and -0 as 0.
 pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
     let name = quote_name(&column.name);
-    let (a, b) = (format!("{a}.{name}"), format!("{b}.{name}"));
+    let a = format!("{a}.{name}");
+    let b = format!("{b}.{name}");
     let as_type = |t: &str| format!("CAST({a} AS {t}) <=> CAST({b} AS {t})");
     match column.base_type() {
         t if EXACT_TYPES.contains(&t) => format!("{a} <=> {b}"),

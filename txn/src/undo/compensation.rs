@@ -317,7 +317,8 @@ impl Compensation {
         let Some(first) = run.first().copied() else {
             return self.list();
         };
-        let (seqs, count) = (span(run), run.len());
+        let seqs = span(run);
+        let count = run.len();
         let table = &self.tables[first.table];
         match first.change {
             Change::Delete => {
@@ -342,7 +343,8 @@ impl Compensation {
                 {rows:?}"
             )));
         };
-        let (table, conflicts) = (&self.tables[run[0].table], self.conflicts);
+        let table = &self.tables[run[0].table];
+        let conflicts = self.conflicts;
         let change = run[0].change;
         let plan = |entry: &Entry| table.plan(change, row_states.get(&entry.seq), conflicts);
         let first = match plan(&run[0]) {
@@ -385,7 +387,8 @@ impl Compensation {
 
     fn apply(&mut self, reversal: Reversal) -> UndoStep {
         if reversal.without_keys && self.conflicts == ConflictPolicy::Block {
-            let (table, seqs) = (self.pending[0].table, span(&self.pending[..reversal.count]));
+            let table = self.pending[0].table;
+            let seqs = span(&self.pending[..reversal.count]);
             let all = self.unchecked.entry(table).or_insert(seqs.clone());
             *all = *seqs.start().min(all.start())..=*all.end();
         }
@@ -450,10 +453,8 @@ impl Compensation {
     /// Handles a server error. A multi-row statement may fail where single-row statements succeed: rows of a
     /// tree refer to each other, and unique values can be swapped.
     fn refused(&mut self, phase: Phase, code: u16, message: String) -> UndoStep {
-        let (is_key_error, is_value_error) = (
-            FOREIGN_KEY_ERRORS.contains(&code),
-            VALUE_ERRORS.contains(&code),
-        );
+        let is_key_error = FOREIGN_KEY_ERRORS.contains(&code);
+        let is_value_error = VALUE_ERRORS.contains(&code);
         let mut reversal = match phase {
             Phase::Apply(reversal)
                 if is_key_error || is_value_error || ROW_ERRORS.contains(&code) =>

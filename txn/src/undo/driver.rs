@@ -123,7 +123,8 @@ pub(crate) async fn decide(
     gid: &[u8; 16],
     commit: bool,
 ) -> Result<(), ShardError> {
-    let (gid, state) = (literal(gid), if commit { "committed" } else { "aborted" });
+    let gid = literal(gid);
+    let state = if commit { "committed" } else { "aborted" };
     let sql = format!("INSERT IGNORE INTO {DECISIONS} (gid, state) VALUES ({gid}, '{state}')");
     conn.run(&sql).await.map(drop)
 }

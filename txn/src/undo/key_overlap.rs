@@ -22,7 +22,9 @@ pub(super) fn obstacle(
             let mut own = definition.unique_keys.iter().filter(|_| name == table);
             let unique = own.find(|u| can_take(key, neighbours.get(&key.table), u));
             if let Some(other) = foreign.map(|k| &k.name).or(unique.map(|u| &u.name)) {
-                let (table, key, other) = (name.clone(), key.name.clone(), other.clone());
+                let table = name.clone();
+                let key = key.name.clone();
+                let other = other.clone();
                 return Some(NotUndoable::Overlap { table, key, other });
             }
         }

@@ -30,7 +30,8 @@ pub async fn row_presence(
     condition: &str,
     reads_table: bool,
 ) -> Result<RowPresence, ShardError> {
-    let (log, committed) = (undo_table(table), signal_name(COMMITTED, "undo_gid"));
+    let log = undo_table(table);
+    let committed = signal_name(COMMITTED, "undo_gid");
     let in_table = if reads_table {
         format!(
             "EXISTS (SELECT 1 FROM {} WHERE {condition})",

@@ -138,7 +138,8 @@ impl PurgeQueue {
         peers: &Peers,
         undo_log_retention: Duration,
     ) {
-        let (mut served, mut serving) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut served = BTreeSet::new();
+        let mut serving = FuturesUnordered::new();
         let serve = async {
             loop {
                 let queues = locked(&self.queues).clone();
@@ -272,10 +273,8 @@ impl<'a> Purger<'a> {
         let mut conn = None;
         loop {
             self.queue.has_work.notified().await;
-            let (new, releasable) = (
-                std::mem::take(&mut *locked(&self.queue.new)),
-                self.releasable.take(),
-            );
+            let new = std::mem::take(&mut *locked(&self.queue.new));
+            let releasable = self.releasable.take();
             let gids = (&new.gids[..], &releasable[..]);
             let give = async |c: &mut ServerConn| {
                 lock_records::signal_outcome(c, lock_records::COMMITTED, gids).await
@@ -312,7 +311,8 @@ impl<'a> Purger<'a> {
         };
         // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
         let mut with_locks = BTreeSet::new();
-        let (mut conn, mut worked) = (None, Instant::now());
+        let mut conn = None;
+        let mut worked = Instant::now();
         loop {
             if with_locks.is_empty() {
                 self.has_signalled.notified().await;
@@ -331,7 +331,8 @@ impl<'a> Purger<'a> {
             let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
             let work = async |c: &mut ServerConn| purge(c, &gids, &new).await;
             if let Some(left) = self.with_conn(&mut conn, work).await {
-                (with_locks, worked) = (left, Instant::now());
+                with_locks = left;
+                worked = Instant::now();
             }
             self.queue
                 .pending

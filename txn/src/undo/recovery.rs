@@ -189,7 +189,8 @@ pub(crate) async fn resolve(
     gid: Gid,
     decision: Decision,
 ) -> Result<Result<(), String>, ShardError> {
-    let (gid, commit) = (gid.bytes(), decision == Decision::Committed);
+    let gid = gid.bytes();
+    let commit = decision == Decision::Committed;
     let mut conn = driver::connect(login).await?;
     driver::decide(&mut conn, &gid, commit).await?;
     let until = Instant::now() + RELEASE_TIMEOUT;

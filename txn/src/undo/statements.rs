@@ -75,7 +75,8 @@ impl UndoTable {
         image: &str,
         seqs: &RangeInclusive<u64>,
     ) -> String {
-        let (from, to) = (seqs.start(), seqs.end());
+        let from = seqs.start();
+        let to = seqs.end();
         format!(
             "kept.undo_gid = {} AND kept.undo_op = '{image}' AND kept.undo_seq BETWEEN {from} AND {to}",
             literal(gid)

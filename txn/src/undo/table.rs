@@ -164,7 +164,8 @@ impl UndoTable {
     /// Parses the base table's name from an undo table's comment.
     pub(super) fn from_comment(comment: &str) -> Option<TableName> {
         let mut parts = comment.splitn(4, ' ').skip(2);
-        let (length, names) = (parts.next()?, parts.next()?);
+        let length = parts.next()?;
+        let names = parts.next()?;
         let (database, table) = names.split_at_checked(length.parse().ok()?)?;
         Some(TableName::new(database, table.strip_prefix('.')?))
     }

@@ -213,7 +213,8 @@ impl Shards {
         if delivery == Delivery::Late {
             self.be_late(xid.gid, xid.shard, Late::Prepare);
         }
-        let (coordinator, gid) = (xid.gid.coordinator(), xid.gid);
+        let coordinator = xid.gid.coordinator();
+        let gid = xid.gid;
         if self.bug == Some(Bug::CoordinatorCommitsFirst)
             && self.at(coordinator).open.contains(&gid)
         {

@@ -42,12 +42,15 @@ async fn maintain(
         if now.incarnation != 0 && now.incarnation != own.incarnation.get() && is_current {
             own.become_incarnation(now.incarnation);
         }
-        let (catalog, sets) = (cluster.catalog(), own.book.count());
+        let catalog = cluster.catalog();
+        let sets = own.book.count();
         let tasks: Vec<_> = managed(&cluster)
             .into_iter()
             .filter(|(_, h)| !h.health.is_down())
             .map(|(name, handle)| {
-                let (own, cluster, catalog) = (own.clone(), cluster.clone(), catalog.clone());
+                let own = own.clone();
+                let cluster = cluster.clone();
+                let catalog = catalog.clone();
                 let definers = definers.clone();
                 // One task per shard, so that a slow shard does not delay the others.
                 tokio::task::spawn_local(async move {
@@ -86,7 +89,9 @@ fn watch_new_shards(
 ) {
     watches.retain(|_, watch| !watch.is_finished());
     for (name, _) in managed(cluster) {
-        let (cluster, own, shard) = (cluster.clone(), own.clone(), name.clone());
+        let cluster = cluster.clone();
+        let own = own.clone();
+        let shard = name.clone();
         let watch = move || half_open::watch(cluster.clone(), own.clone(), shard.clone());
         let start = || supervisor::spawn_local("half_open_connections", watch);
         watches.entry(name).or_insert_with(start);

@@ -93,7 +93,8 @@ pub(super) fn choose(catalog: &Catalog, graph: &SchemaGraph, workload: &Workload
             }
             let score = scorer.score(&chooser.with_related(next.clone()));
             if score >= best + gain_min {
-                (base, best) = (next, score);
+                base = next;
+                best = score;
             }
         }
         if best == before {
@@ -113,7 +114,8 @@ fn place_unsharded(
         if choices[at] == Choice::Unsharded
             && let Some(choice) = place(at, choices)
         {
-            (choices[at], has_placed) = (choice, true);
+            choices[at] = choice;
+            has_placed = true;
         }
     }
     has_placed
@@ -189,7 +191,8 @@ impl Chooser<'_> {
     }
 
     fn can_be_reference(&self, node: &TableNode) -> bool {
-        let (name, definition) = (&node.table.name, &node.table.definition);
+        let name = &node.table.name;
+        let definition = &node.table.definition;
         !node.is_large
             && side_effects::check(self.catalog, name, &Placement::Reference, definition).is_ok()
     }
@@ -206,7 +209,8 @@ impl Chooser<'_> {
 
     /// Shards a table like a sharded table that it references.
     fn with_parent(&self, at: usize, choices: &[Choice]) -> Option<Choice> {
-        let (nodes, node) = (&self.graph.tables, &self.graph.tables[at]);
+        let nodes = &self.graph.tables;
+        let node = &self.graph.tables[at];
         let mut entities = node
             .parents
             .iter()
@@ -218,7 +222,8 @@ impl Chooser<'_> {
 
     /// Places a table that sharded or reference tables reference, or that has a foreign key to one.
     fn everywhere(&self, at: usize, choices: &[Choice]) -> Option<Choice> {
-        let (nodes, node) = (&self.graph.tables, &self.graph.tables[at]);
+        let nodes = &self.graph.tables;
+        let node = &self.graph.tables[at];
         let is_placed = |other: &&usize| choices[**other] != Choice::Unsharded;
         let mut children = node.children.iter().filter(is_placed).peekable();
         let is_joined = children.peek().is_some();

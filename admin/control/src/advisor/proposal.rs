@@ -71,7 +71,8 @@ impl RuleProposal {
         };
         for at in 0..proposal.tables.len() {
             // A table that joins an existing group is placed like it, which need not be by an even hash.
-            let (rule, table) = (proposal.placement_rule(at), &proposal.tables[at]);
+            let rule = proposal.placement_rule(at);
+            let table = &proposal.tables[at];
             let database = Some(table.name.database.as_str());
             let joins_current = proposal
                 .model(at)
@@ -184,11 +185,13 @@ impl RuleProposal {
         });
         for at in order {
             let node = &self.graph.tables[at];
-            let (mut rule, mut comments) = (self.placement_rule(at), vec![self.reason(at)]);
+            let mut rule = self.placement_rule(at);
+            let mut comments = vec![self.reason(at)];
             for (key, widened) in self.undeclared_keys(at) {
                 let is_colocated = colocated.contains(&(node.table.name.clone(), key.name.clone()));
                 let (mode, comment) = declaration(key, widened.is_some(), is_colocated);
-                let (declared, columns) = (&mut rule.options.foreign_keys, key.columns.clone());
+                let declared = &mut rule.options.foreign_keys;
+                let columns = key.columns.clone();
                 declared.retain(|old| old.columns != columns);
                 declared.push(ForeignKeyOption { columns, mode });
                 comments.push(comment);
@@ -234,7 +237,8 @@ fn declaration(
     is_candidate: bool,
     is_colocated: bool,
 ) -> (ForeignKeyMode, String) {
-    let (name, parent) = (&key.name, &key.table.table);
+    let name = &key.name;
+    let parent = &key.table.table;
     if is_colocated {
         let comment = format!(
             "{name}: each row must have the sharding key of its row in {parent}, as all sampled rows do."
@@ -255,7 +259,8 @@ fn declaration(
 
 /// Explains why a large table has no possible sharding key.
 fn missing_key(node: &TableNode) -> String {
-    let (name, definition) = (&node.table.name, &node.table.definition);
+    let name = &node.table.name;
+    let definition = &node.table.definition;
     let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
     match primary.map(|key| sharding_key(definition, &key.columns)) {
         None => format!("{name} is large, but has no primary key: add one to shard it"),

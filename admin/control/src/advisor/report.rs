@@ -43,7 +43,8 @@ impl Script {
 
 /// Returns the text of [`ShardingAdvice::rules_file`].
 pub(super) fn rules_file(advice: &ShardingAdvice) -> String {
-    let (mut out, database) = (Script::default(), plain_name(&advice.database));
+    let mut out = Script::default();
+    let database = plain_name(&advice.database);
     let name = &advice.database;
     out.comment(
         "",
@@ -73,7 +74,8 @@ pub(super) fn rules_file(advice: &ShardingAdvice) -> String {
     for rule in &advice.tables {
         out.line("");
         rule.comments.iter().for_each(|text| out.comment("", text));
-        let (table, clause) = (plain_name(&rule.table), &rule.clause);
+        let table = plain_name(&rule.table);
+        let clause = &rule.clause;
         out.line(&format!(
             "CREATE SHARDING RULE FOR {database}.{table} {clause};"
         ));

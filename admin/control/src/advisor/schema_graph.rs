@@ -163,7 +163,8 @@ impl SchemaGraph {
 
     /// Counts the tables that reference a table, directly or through others.
     pub(super) fn descendants(&self, root: usize) -> usize {
-        let (mut found, mut pending) = (BTreeSet::from([root]), vec![root]);
+        let mut found = BTreeSet::from([root]);
+        let mut pending = vec![root];
         while let Some(parent) = pending.pop() {
             let children = self.tables[parent].children.iter().copied();
             pending.extend(children.filter(|child| found.insert(*child)));

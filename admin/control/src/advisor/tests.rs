@@ -64,7 +64,8 @@ fn advice_for(
 ) -> ShardingAdvice {
     let mut catalog = Catalog::default();
     for port in [1, 2] {
-        let (name, host) = (format!("s{port}"), "h".to_string());
+        let name = format!("s{port}");
+        let host = "h".to_string();
         catalog = catalog
             .apply(&Command::PutShard { name, host, port })
             .unwrap();

@@ -158,9 +158,11 @@ impl Workload {
             not_evaluated: self.truncated,
             ..WorkloadForecast::default()
         };
-        let (mut refused, mut others) = (Vec::new(), Vec::new());
+        let mut refused = Vec::new();
+        let mut others = Vec::new();
         for sample in &self.statements {
-            let (text, count) = (sample.digest.text.clone(), sample.digest.count);
+            let text = sample.digest.text.clone();
+            let count = sample.digest.count;
             let (sum, list, plan) = match self.reach(catalog, sample) {
                 Reach::SingleShard => {
                     out.single_shard += count;
@@ -184,7 +186,8 @@ const INDEX_WRITE: &str = "also writes a global index";
 const SCATTER: &str = "runs on several shards";
 
 fn query_reach(catalog: &Catalog, sample: &SampleStatement, query: &QueryPlan) -> Reach {
-    let (tokens, text_keys) = (&sample.lexed.tokens, TextKeyCache::default());
+    let tokens = &sample.lexed.tokens;
+    let text_keys = TextKeyCache::default();
     let count = tokens.iter().filter(|t| t.kind == TokenKind::Param).count();
     let with_value = |value: ParamRef<'static>| {
         let params = vec![value; count];

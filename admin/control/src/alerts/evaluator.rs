@@ -85,7 +85,8 @@ impl Evaluator {
         }
         for s in &counters.unreachable {
             let (polls, at_ms) = self.silent.entry(s.proxy.clone()).or_default();
-            (*polls, *at_ms) = (*polls + 1, now_ms);
+            *polls = *polls + 1;
+            *at_ms = now_ms;
         }
         self.silent
             .retain(|_, (_, at_ms)| now_ms.saturating_sub(*at_ms) < REPORT_REMOVED_MS);
@@ -124,7 +125,8 @@ fn replication(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
             continue;
         };
         for problem in &report.problems {
-            let (kind, subject) = (problem.kind, problem.subject(shard));
+            let kind = problem.kind;
+            let subject = problem.subject(shard);
             out.push(condition(
                 kind.name(),
                 subject,
@@ -332,7 +334,8 @@ mod tests {
 
     #[test]
     fn a_task_that_panicked_is_an_alert() {
-        let (mut counters, mut out) = (counters(0, 0), Vec::new());
+        let mut counters = counters(0, 0);
+        let mut out = Vec::new();
         let failing = format!("{FAILING_TASK}transaction_recovery");
         counters.proxies[0].counts = [("commands".to_string(), 7), (failing, 2)].into();
         tasks(&counters, &mut out);
@@ -349,7 +352,8 @@ mod tests {
     #[test]
     fn a_blocked_branch_and_an_unavailable_coordinator_are_two_alerts() {
         let alerts = |prepared_oldest_ms, blocked| {
-            let (counters, mut out) = (counters(prepared_oldest_ms, blocked), Vec::new());
+            let counters = counters(prepared_oldest_ms, blocked);
+            let mut out = Vec::new();
             in_doubt(&counters, &AlertsConfig::default(), &mut out);
             out.iter().map(|t| (t.name, t.critical)).collect::<Vec<_>>()
         };

@@ -127,9 +127,11 @@ impl Receiver {
         if to.is_empty() {
             return Err("alerts.email: `to` must list at least one recipient".to_string());
         }
-        let (server, from) = (server.build(), read(&config.from)?);
+        let server = server.build();
+        let from = read(&config.from)?;
         let channel = |to| {
-            let (server, from) = (server.clone(), from.clone());
+            let server = server.clone();
+            let from = from.clone();
             Self::start(Channel::Email(Box::new(EmailChannel { server, from, to })))
         };
         Ok(to.into_iter().map(channel).collect())
@@ -137,7 +139,8 @@ impl Receiver {
 
     fn start(channel: Channel) -> Self {
         let delivery = Arc::<DeliveryQueue>::default();
-        let (queue, channel) = (delivery.clone(), Arc::new(channel));
+        let queue = delivery.clone();
+        let channel = Arc::new(channel);
         supervisor::spawn("alert_delivery", move || {
             queue.clone().deliver(channel.clone())
         });

@@ -31,7 +31,8 @@ pub(crate) async fn import_database(
     cluster: &Cluster,
     request: DatabaseImportParams,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
-    let (catalog, shard) = (cluster.catalog(), &request.shard);
+    let catalog = cluster.catalog();
+    let shard = &request.shard;
     let handle = cluster.shards.shard_or_external(shard);
     let handle = handle.filter(|_| catalog.server_named(shard).is_some());
     let handle = handle.ok_or_else(|| refused(format!("there is no shard {shard}")))?;
@@ -44,12 +45,10 @@ pub(crate) async fn import_database(
         .into_iter()
         .map(|(table, info)| (table, info.definition.view));
     let (conflicts, mut tables, mut views) = classify(&catalog, &request, found);
-    let (mut answer, mut notes) = (
-        ChangeResult::Done {
-            epoch: catalog.epoch,
-        },
-        Vec::new(),
-    );
+    let mut answer = ChangeResult::Done {
+        epoch: catalog.epoch,
+    };
+    let mut notes = Vec::new();
     tables.reverse();
     while let Some(name) = tables
         .pop()
@@ -76,10 +75,8 @@ pub(crate) async fn import_database(
     let conflicts: Vec<_> = conflicts.iter().map(skipped).collect();
     notes.extend(conflicts.iter().cloned());
     if request.users && (imported > 0 || conflicts.is_empty()) {
-        let (source, who) = (
-            (handle.privileged_login(), &*request.name),
-            (!request.dry_run).then_some(&*request.who),
-        );
+        let source = (handle.privileged_login(), &*request.name);
+        let who = (!request.dry_run).then_some(&*request.who);
         let done = super::users::import(cluster, source, who, &mut notes).await?;
         return Ok((done.unwrap_or(answer), notes));
     }
@@ -100,7 +97,9 @@ fn classify(
     request: &DatabaseImportParams,
     found: impl Iterator<Item = (String, Option<String>)>,
 ) -> (Vec<String>, Vec<TableName>, Vec<(TableName, String)>) {
-    let (mut conflicts, mut tables, mut views) = (Vec::new(), Vec::new(), Vec::new());
+    let mut conflicts = Vec::new();
+    let mut tables = Vec::new();
+    let mut views = Vec::new();
     for (table, query) in found {
         let name = TableName::new(&request.name, &table);
         match (catalog.tables.get(&name), query) {

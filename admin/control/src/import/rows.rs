@@ -60,7 +60,8 @@ pub(super) async fn check_unique(
     catalog: &Catalog,
     table: &Table,
 ) -> Result<(), MetaError> {
-    let (name, table) = (&table.name, Arc::new(table.clone()));
+    let name = &table.name;
+    let table = Arc::new(table.clone());
     let reports = global_indexes::verify(cluster, (catalog, &table), VerifyScope::Full).await;
     for report in reports.map_err(|e| refused(e.to_string()))? {
         let key = &report.key;

@@ -85,11 +85,10 @@ pub(super) async fn run_job(
     request: &ImportParams,
     lease: JobLease,
 ) -> Result<ImportResult, MetaError> {
-    let (job, catalog) = (lease.id, cluster.catalog());
-    let (objects, statements) = (
-        vec![request.name.clone()],
-        Duration::from_secs(LOCK_WAIT_S.into()),
-    );
+    let job = lease.id;
+    let catalog = cluster.catalog();
+    let objects = vec![request.name.clone()];
+    let statements = Duration::from_secs(LOCK_WAIT_S.into());
     if let Err(why) = cluster
         .wait_for_epoch(catalog.epoch, objects, statements)
         .await
@@ -127,7 +126,8 @@ pub(super) async fn end_failed_job(
     lease: JobLease,
     error: &MetaError,
 ) -> Result<(), MetaError> {
-    let (job, error) = (lease.id, error.to_string());
+    let job = lease.id;
+    let error = error.to_string();
     let report = Change::ReportJobError { job, error };
     cluster.meta.submit("", report, None).await?;
     abandon(cluster, lease).await
@@ -306,7 +306,8 @@ async fn verify(
     if let Some(spread) = TableDistribution::of(&cluster.catalog(), &table.placement) {
         check_no_dependents(name, spread, &mut infos).await?;
     }
-    let (mut rows, mut next) = (0, None);
+    let mut rows = 0;
+    let mut next = None;
     if !request.dry_run && !matches!(table.placement, Placement::Single(_)) {
         lock(name, &mut infos).await?;
     }

@@ -67,7 +67,8 @@ async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
 }
 
 fn parse(sql: &str) -> AccountStatement {
-    let (text, mode) = (sql.as_bytes(), LexMode::default());
+    let text = sql.as_bytes();
+    let mode = LexMode::default();
     let lexed = Lexed::new(text, mode, Flavor::default()).ok();
     let parsed =
         lexed.and_then(|lexed| sql::account::parse(Cursor::new(text, &lexed.tokens, mode)));
@@ -205,13 +206,17 @@ fn statements<'a>(
 ) -> Vec<AccountImport<'a>> {
     let imported = with_grant(all, |sql, found| is_relevant(sql, database, found));
     note_omitted(all, database, &imported, notes);
-    let (catalog, mut out) = (cluster.catalog(), Vec::new());
+    let catalog = cluster.catalog();
+    let mut out = Vec::new();
     for account in all
         .iter()
         .filter(|account| imported.contains(&account.name))
     {
-        let (name, mut create) = (&account.name, parse(&account.create));
-        let (mut default_roles, mut hash, mut needs_password) = (None, None, false);
+        let name = &account.name;
+        let mut create = parse(&account.create);
+        let mut default_roles = None;
+        let mut hash = None;
+        let mut needs_password = false;
         if let AccountStatement::Create {
             list, are_roles, ..
         } = &mut create

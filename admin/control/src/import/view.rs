@@ -19,10 +19,8 @@ pub(super) fn is_self_contained(
     let Ok(Lexed { tokens, .. }) = &Lexed::new(text, LexMode::default(), flavor) else {
         return false;
     };
-    let (flags, names) = (
-        StatementFlags::of(text, tokens),
-        referenced_tables(catalog, None, text, tokens),
-    );
+    let flags = StatementFlags::of(text, tokens);
+    let names = referenced_tables(catalog, None, text, tokens);
     let needs_session =
         flags.named_locks || flags.last_insert_id || flags.session_values || flags.locking;
     let functions =

@@ -59,7 +59,8 @@ pub(super) fn admission(
     new: &ServerFacts,
     primary: &ServerFacts,
 ) -> Result<Admission, String> {
-    let (name, (host, port)) = (&shard.name, shard.primary().address());
+    let name = &shard.name;
+    let (host, port) = shard.primary().address();
     let advice = format!("use an empty server or a replica of shard {name}");
     if new
         .owner
@@ -120,7 +121,8 @@ pub(super) fn differences(
         return Vec::new();
     };
     let mut out = Vec::new();
-    let (own, theirs) = (new.setting("version"), primary.setting("version"));
+    let own = new.setting("version");
+    let theirs = primary.setting("version");
     let is_cloned = provisions && !new.mariadb;
     let advice = if new.mariadb != primary.mariadb {
         Some("use the same flavor, MariaDB or MySQL")
@@ -371,10 +373,8 @@ mod tests {
 
     #[test]
     fn only_an_empty_server_or_a_clean_copy_is_admitted() {
-        let (catalog, shard) = (
-            Catalog::default(),
-            Shard::new(ShardId(1), "s1", InstanceId(1), ("h", 1)),
-        );
+        let catalog = Catalog::default();
+        let shard = Shard::new(ShardId(1), "s1", InstanceId(1), ("h", 1));
         let with_data = |shard, executed: &str| ServerFacts {
             shard,
             executed: executed.parse().unwrap(),

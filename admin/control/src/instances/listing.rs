@@ -6,7 +6,8 @@ use catalog::{Catalog, Instance, InstanceState, JobId, Shard};
 
 /// Lists the instances from what this process knows, without the progress of provisioning jobs.
 pub(crate) fn list(cluster: &Cluster) -> Vec<InstanceView> {
-    let (catalog, mut views) = (cluster.catalog(), Vec::new());
+    let catalog = cluster.catalog();
+    let mut views = Vec::new();
     for shard in catalog.shards.values() {
         let instances = shard.instances().iter();
         views.extend(instances.map(|i| view(cluster, &catalog, (shard, i))));
@@ -32,7 +33,8 @@ pub(crate) async fn list_with_progress(cluster: &Cluster) -> Vec<InstanceView> {
         let job = JobId(shown.job);
         if let Some(progress) = state.provisioning.get(&job) {
             shown.stage.clone_from(&progress.stage);
-            (shown.done_bytes, shown.total_bytes) = (progress.done_bytes, progress.total_bytes);
+            shown.done_bytes = progress.done_bytes;
+            shown.total_bytes = progress.total_bytes;
         }
         let record = state.job_history.iter().rfind(|record| record.job == job);
         view.error = record.map(|r| r.error.clone()).unwrap_or_default();

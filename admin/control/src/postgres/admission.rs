@@ -16,7 +16,8 @@ pub(crate) async fn admit(
     params: PostgresShardRequest,
     dry_run: bool,
 ) -> Result<(Command, Vec<String>), String> {
-    let (catalog, name) = (cluster.catalog(), params.name.clone());
+    let catalog = cluster.catalog();
+    let name = params.name.clone();
     let mut servers = PostgresServers {
         database: params.database.clone(),
         hosts: params.hosts.clone(),

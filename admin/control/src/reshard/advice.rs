@@ -78,7 +78,8 @@ fn with_sizes(
 
 /// Returns how far the largest value exceeds an even share, in percent.
 fn skew_percent(loads: impl Iterator<Item = u64> + Clone) -> u64 {
-    let (sum, n) = (loads.clone().sum::<u64>(), loads.clone().count() as u64);
+    let sum = loads.clone().sum::<u64>();
+    let n = loads.clone().count() as u64;
     let most = loads.max().unwrap_or_default();
     let percent = u128::from(most) * u128::from(n) * 100 / u128::from(sum.max(1));
     (percent as u64).saturating_sub(100)
@@ -106,7 +107,8 @@ pub(super) fn advise_group(
     tables: &[Arc<Table>],
     loads: &PartitionLoads,
 ) -> ReshardAdvice {
-    let (all, weights) = (enabled_shards(catalog, &[]), weights(tables, loads));
+    let all = enabled_shards(catalog, &[]);
+    let weights = weights(tables, loads);
     let function = tables
         .iter()
         .find_map(|t| t.sharding())
@@ -114,10 +116,8 @@ pub(super) fn advise_group(
     let after = function
         .as_ref()
         .and_then(|f| spread(f, &all, &weights).ok());
-    let (now, then) = (
-        partition_shards(function.as_ref(), tables),
-        partition_shards(after.as_ref(), tables),
-    );
+    let now = partition_shards(function.as_ref(), tables);
+    let then = partition_shards(after.as_ref(), tables);
     let sums = |partition_shards: &BTreeMap<String, ShardId>| {
         let mut sums: BTreeMap<ShardId, u64> = all.iter().map(|s| (*s, 0)).collect();
         for (partition, shard) in partition_shards {
@@ -125,7 +125,8 @@ pub(super) fn advise_group(
         }
         sums
     };
-    let (before, later) = (sums(&now), sums(&then));
+    let before = sums(&now);
+    let later = sums(&then);
     let is_known = before.values().sum::<u64>() >= STATEMENTS_MIN;
     let is_uneven = skew_percent(before.values().copied()) >= UNEVEN_PERCENT;
     let helps = skew_percent(later.values().copied()) < skew_percent(before.values().copied());

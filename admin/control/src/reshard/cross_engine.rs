@@ -74,7 +74,8 @@ impl CrossEngineTables {
         all: &[(Arc<Table>, Option<ShardId>)],
         is_confirmed: bool,
     ) -> Result<(), String> {
-        let (name, to) = (&table.name, self.catalog.shard_name(external));
+        let name = &table.name;
+        let to = self.catalog.shard_name(external);
         if self.catalog.external_server_of(&table.placement).is_some() {
             return Err(format!(
                 "{name} is on an external server: move it to the shards before moving it to {to}"
@@ -117,7 +118,9 @@ impl CrossEngineTables {
         let mut out = Vec::new();
         for (name, t) in &self.translations {
             for (before, after) in t.before.columns.iter().zip(&t.after.columns) {
-                let (column, was, is) = (&before.name, &before.collation, &after.collation);
+                let column = &before.name;
+                let was = &before.collation;
+                let is = &after.collation;
                 if before.base_type() == "json" {
                     out.push(format!(
                         "{name}.{column} becomes MariaDB's JSON, which is a string type"

@@ -21,7 +21,8 @@ pub(super) fn disk_space(found: &[PreflightReport]) -> (Vec<String>, Vec<String>
             *needed.entry(shard).or_default() += TIMES_ON_DISK * bytes;
         }
     }
-    let (mut notes, mut obstacles) = (Vec::new(), Vec::new());
+    let mut notes = Vec::new();
+    let mut obstacles = Vec::new();
     for (shard, bytes) in needed {
         let needs = format!(
             "{shard} needs about {} MiB for shadow tables and their logs",

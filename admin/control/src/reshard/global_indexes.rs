@@ -39,7 +39,8 @@ pub(super) fn unindexable_keys(
     moved: &[TableMove],
 ) -> Result<Vec<String>, String> {
     let later = catalog.after_moves(moved).map_err(|e| e.to_string())?;
-    let (changed, mut out) = (moved.iter().filter(|one| one.changes_rule()), Vec::new());
+    let changed = moved.iter().filter(|one| one.changes_rule());
+    let mut out = Vec::new();
     for table in changed.filter_map(|one| later.tables.get(&one.name)) {
         let found = table
             .indexed_keys()

@@ -34,10 +34,12 @@ pub(super) fn with_partition_on(
     to: ShardId,
 ) -> Result<Function, String> {
     let mut f = f.clone();
-    let (mut names, mut found) = (Vec::new(), false);
+    let mut names = Vec::new();
+    let mut found = false;
     let mut visit = |name: String, shard: &mut ShardId| {
         if name.eq_ignore_ascii_case(partition) {
-            (*shard, found) = (to, true);
+            *shard = to;
+            found = true;
         }
         names.push(name);
     };

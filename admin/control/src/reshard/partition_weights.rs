@@ -77,7 +77,8 @@ pub(super) fn plan_spread(
 
 /// Describes the partitions that move; the weights must be sizes in bytes.
 pub(super) fn size_notes(catalog: &Catalog, groups: &[WeightedGroup]) -> Vec<String> {
-    let (all, mut notes) = (enabled_shards(catalog, &[]), Vec::new());
+    let all = enabled_shards(catalog, &[]);
+    let mut notes = Vec::new();
     for WeightedGroup { tables, weights } in groups {
         let now = tables
             .iter()
@@ -90,7 +91,8 @@ pub(super) fn size_notes(catalog: &Catalog, groups: &[WeightedGroup]) -> Vec<Str
                 let mib = weights
                     .get(&partition)
                     .map_or(0, |bytes| bytes.div_ceil(1 << 20));
-                let (tables, shard) = (names(tables), catalog.shard_name(shard));
+                let tables = names(tables);
+                let shard = catalog.shard_name(shard);
                 notes.push(format!(
                     "partition {partition} of {tables}, about {mib} MiB, moves to {shard}"
                 ));

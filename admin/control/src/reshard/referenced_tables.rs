@@ -74,7 +74,8 @@ mod tests {
     #[test]
     fn jobs_that_share_a_table_are_merged() {
         let single = |s| Placement::Single(ShardId(s));
-        let (mut catalog, mut moves) = (Catalog::default(), Vec::new());
+        let mut catalog = Catalog::default();
+        let mut moves = Vec::new();
         for (id, (table, parent, placement)) in [
             ("country", None, Placement::Reference),
             ("a", Some("country"), single(1)),

@@ -79,7 +79,8 @@ pub(crate) async fn evaluate(
 
 /// Returns the commands that declare what the catalog lacks, and the obstacles to them.
 fn declarations(catalog: &Catalog, file: &RulesFile) -> (Vec<Command>, Vec<String>) {
-    let (mut commands, mut obstacles) = (Vec::new(), Vec::new());
+    let mut commands = Vec::new();
+    let mut obstacles = Vec::new();
     let default = file
         .foreign_key_default
         .map(|mode| ("", declared_rule(&[], mode)));
@@ -125,7 +126,8 @@ fn rules_to_apply(catalog: &Catalog, file: &RulesFile) -> Vec<(Rule, TableRule)>
                 name: one.table.clone(),
             });
         }
-        let (table, clause) = (table.name.to_string(), one.rule.to_string());
+        let table = table.name.to_string();
+        let clause = one.rule.to_string();
         out.push((rule, TableRule { table, clause }));
     }
     out

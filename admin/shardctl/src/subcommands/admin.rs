@@ -62,7 +62,8 @@ pub(crate) enum Verb {
 }
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
-    let (mut generated, mut question) = (None, None);
+    let mut generated = None;
+    let mut question = None;
     let mut new_password = |source: &PasswordSource| {
         let password = password::plain_text(source)?;
         generated = source.generate.then(|| password.clone());
@@ -88,7 +89,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             role,
             options,
         } => {
-            let (name, role) = (name.clone(), *role);
+            let name = name.clone();
+            let role = *role;
             let command = AdministratorRequest::SetAdministratorRole { name, role };
             (command, options)
         }

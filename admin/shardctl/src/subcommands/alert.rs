@@ -87,7 +87,8 @@ async fn list(client: &Client) -> CliResult {
     if !view.silences.is_empty() {
         println!();
         let silence = |s: &SilenceView| {
-            let (number, until) = (s.number.to_string(), time(s.until_ms));
+            let number = s.number.to_string();
+            let until = time(s.until_ms);
             vec![number, s.criteria.clone(), until, s.reason.clone()]
         };
         let head = ["silence", "matches", "until", "reason"];

@@ -30,7 +30,8 @@ fn verify(format: Format, file: &Path) -> CliResult {
         return Err(format!("{} contains no audit events", file.display()).into());
     }
     if format == Format::Json {
-        let (last, hash) = (end.last, &end.hash);
+        let last = end.last;
+        let hash = &end.hash;
         return json(
             &serde_json::json!({ "first_event": first, "last_event": last, "hash": hash }),
         );

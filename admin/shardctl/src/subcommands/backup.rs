@@ -57,7 +57,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                     .await?;
                 repository.authentication_warning()
             } else {
-                let (backup, bytes_per_second) = (backup.clone(), *max_rate);
+                let backup = backup.clone();
+                let bytes_per_second = *max_rate;
                 let command = BackupCommand::VerifyBackups {
                     backup,
                     bytes_per_second,
@@ -149,7 +150,8 @@ async fn run_job(
     client.submit(command, options, None).await?;
     let is_own = |view: &JobView| view.job > last && view.description.starts_with(verb);
     let own = backup_jobs(client).await?.into_iter().rfind(is_own);
-    let (job, bar) = (own.map_or(0, |view| view.job), ByteBar::new(client.format));
+    let job = own.map_or(0, |view| view.job);
+    let bar = ByteBar::new(client.format);
     loop {
         let view = job::find(client, job).await?;
         let stage = view.progress.split(':').next().unwrap_or_default();
@@ -205,7 +207,8 @@ async fn schedule(client: &Client, args: &ScheduleArgs) -> CliResult {
         let Some(view) = backup_jobs(client).await?.into_iter().find(is_schedule) else {
             return done(client, "The cluster has no backup schedule.");
         };
-        let (job, request) = (view.job, JobRequest::Cancel);
+        let job = view.job;
+        let request = JobRequest::Cancel;
         let question =
             "This stops periodic backups and binlog archiving. Existing backups are kept.";
         return client
@@ -282,7 +285,8 @@ async fn extract(
         _ => PointChoice::Backup(backup.to_string()),
     };
     let restore = ClusterRestore::open(repository, choice).await?;
-    let (progress, mut out) = (TransferProgress::new(0), std::io::stdout().lock());
+    let progress = TransferProgress::new(0);
+    let mut out = std::io::stdout().lock();
     ByteBar::new(format)
         .follow(&progress, restore.extract(shard, &mut out, &progress))
         .await?;

@@ -88,7 +88,9 @@ pub(crate) async fn wait_for_jobs(client: &Client, after: u64) -> Result<(), Cli
                 .iter()
                 .find(|view| !view.last_error.is_empty() || view.state == "paused");
             return stopped.map_or(Ok(()), |view| {
-                let (job, what, why) = (view.job, &view.description, &view.last_error);
+                let job = view.job;
+                let what = &view.description;
+                let why = &view.last_error;
                 Err(format!("job {job} did not {what}: {why}; see shardctl job show {job}").into())
             });
         }
@@ -184,7 +186,8 @@ fn print_verification(keys: &[IndexVerification]) {
     ];
     print_table(&head, keys.iter().map(row).collect());
     for key in keys {
-        let (table, name) = (&key.table, &key.key);
+        let table = &key.table;
+        let name = &key.key;
         for value in &key.duplicates {
             println!(
                 "{table}: duplicate value '{value}' of {name}; change or delete one of the rows"

@@ -128,7 +128,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             zone,
             options,
         } => {
-            let (instance, zone) = (name.clone(), zone.clone());
+            let instance = name.clone();
+            let zone = zone.clone();
             let command = ReplicationCommand::SetInstanceZone { instance, zone };
             Submitted::new(client, command, options, None)
                 .await?
@@ -236,7 +237,9 @@ async fn wait_until_ready(client: &Client, name: &str) -> Result<(), CliError> {
     let style = ProgressStyle::with_template("{prefix} {bar:32} {bytes} of {total_bytes}  {msg}");
     let style = style.map_err(|e| e.to_string())?.progress_chars("##-");
     let bar = ProgressBar::new(1).with_style(style);
-    let (mut poller, mut job, mut least_lag_ms) = (Poller::new(), None, u64::MAX);
+    let mut poller = Poller::new();
+    let mut job = None;
+    let mut least_lag_ms = u64::MAX;
     loop {
         let view = find(client, name).await?;
         if let Some(progress) = view.as_ref().and_then(|v| v.provisioning.as_ref()) {

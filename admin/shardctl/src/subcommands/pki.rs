@@ -105,7 +105,8 @@ pub(crate) fn run(format: Format, Verb::Init(args): &Verb) -> CliResult {
     }
     let changed = !dir.written.is_empty();
     if format == Format::Json {
-        let (written, dry_run) = (&dir.written, args.dry_run);
+        let written = &dir.written;
+        let dry_run = args.dry_run;
         let result =
             serde_json::json!({"changed": changed, "dry_run": dry_run, "written": written});
         return json(&result);

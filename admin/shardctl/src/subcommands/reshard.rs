@@ -370,7 +370,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             set_goal(client, *job, Goal::Finished, options, Some(confirmation)).await
         }
         Verb::Cancel { job, options } => {
-            let (job, request) = (find(client, *job).await?.job, JobRequest::Cancel);
+            let job = find(client, *job).await?.job;
+            let request = JobRequest::Cancel;
             let command = AdminCommand::ControlJob { job, request };
             client.execute(command, options, None).await
         }

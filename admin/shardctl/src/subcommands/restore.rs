@@ -107,10 +107,8 @@ pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
         .as_ref()
         .map(|user| login(args, user, args.postgres_password_file.as_ref()))
         .transpose()?;
-    let (mut report, login) = (
-        restore.report()?,
-        login(args, &args.user, args.password_file.as_ref())?,
-    );
+    let mut report = restore.report()?;
+    let login = login(args, &args.user, args.password_file.as_ref())?;
     let point = UtcTimestamp(report.point_ms);
     if args.metadata_only {
         let question = format!("Users, privileges and settings go back to {point}.");
@@ -120,14 +118,12 @@ pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
             .await?;
     } else if !args.dry_run || !args.shard.is_empty() {
         let addresses = args.shard.iter().cloned().collect();
-        let (servers, progress) = (
-            RestoreServers {
-                login,
-                postgres_login,
-                addresses,
-            },
-            TransferProgress::new(0),
-        );
+        let servers = RestoreServers {
+            login,
+            postgres_login,
+            addresses,
+        };
+        let progress = TransferProgress::new(0);
         report = ByteBar::new(format)
             .follow(&progress, restore.run(&servers, args.dry_run, &progress))
             .await?;

@@ -35,7 +35,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             value,
             options,
         } => {
-            let (name, value) = (name.clone(), value.clone());
+            let name = name.clone();
+            let value = value.clone();
             return client
                 .execute(AdminCommand::Set { name, value }, options, None)
                 .await;

@@ -85,13 +85,15 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         } => remove(client, names, (*drain, *pause_ms_max), options).await,
         Verb::Primary(verb) => primary::run(client, verb).await,
         Verb::Disable { name, options } => {
-            let (name, disabled) = (name.clone(), true);
+            let name = name.clone();
+            let disabled = true;
             client
                 .execute(AdminCommand::DisableShard { name, disabled }, options, None)
                 .await
         }
         Verb::Enable { name, options } => {
-            let (name, disabled) = (name.clone(), false);
+            let name = name.clone();
+            let disabled = false;
             client
                 .execute(AdminCommand::DisableShard { name, disabled }, options, None)
                 .await

@@ -85,7 +85,8 @@ impl Screen {
     }
 
     fn headline(&self) -> String {
-        let (mut now, seconds) = (LoadTotals::default(), self.load.seconds.len() as u64);
+        let mut now = LoadTotals::default();
+        let seconds = self.load.seconds.len() as u64;
         self.load
             .seconds
             .iter()
@@ -93,7 +94,8 @@ impl Screen {
         let [p50, p99] = [500, 990].map(|q| duration(now.latency.quantile_floor(q)));
         let [qps, errors, slow] =
             [now.latency.count(), now.errors, now.slow].map(|n| rate(n, seconds));
-        let (sessions, proxies) = (self.sessions.sessions.len(), self.load.proxies);
+        let sessions = self.sessions.sessions.len();
+        let proxies = self.load.proxies;
         format!(
             "QPS {qps}  p50 {p50}  p99 {p99}  errors/s {errors}  slow/s {slow}  \
              sessions {sessions}  proxies {proxies}"
@@ -102,7 +104,8 @@ impl Screen {
 
     fn digests(&self) -> String {
         let row = |d: &DigestView| {
-            let (totals, causes) = (&d.stats.totals, d.stats.main_causes());
+            let totals = &d.stats.totals;
+            let causes = d.stats.main_causes();
             let unknown = if totals.slow > 0 { "unknown" } else { "-" };
             vec![
                 d.id.to_string(),

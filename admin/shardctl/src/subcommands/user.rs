@@ -85,8 +85,10 @@ pub(crate) struct GrantArgs {
 
 impl GrantArgs {
     fn command(&self, revoke: bool) -> UserCommand {
-        let (name, database) = (self.name.clone(), self.database.clone());
-        let (table, privileges) = (self.table.clone(), self.privileges);
+        let name = self.name.clone();
+        let database = self.database.clone();
+        let table = self.table.clone();
+        let privileges = self.privileges;
         if revoke {
             UserCommand::Revoke {
                 name,
@@ -116,7 +118,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             password: from,
             options,
         } => {
-            let (name, password) = (name.clone(), new_password(from)?);
+            let name = name.clone();
+            let password = new_password(from)?;
             (UserCommand::CreateUser { name, password }, options, None)
         }
         Verb::Password {
@@ -124,7 +127,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             password: from,
             options,
         } => {
-            let (name, password) = (name.clone(), new_password(from)?);
+            let name = name.clone();
+            let password = new_password(from)?;
             (UserCommand::SetPassword { name, password }, options, None)
         }
         Verb::Set {
@@ -132,7 +136,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             reads,
             options,
         } => {
-            let (name, reads) = (name.clone(), *reads);
+            let name = name.clone();
+            let reads = *reads;
             let command = UserCommand::SetReadPreference { name, reads };
             (command, options, None)
         }
@@ -176,10 +181,8 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
             .for_each(|role| add("-".into(), format!("role {role}")));
         for g in &u.grants {
             let on = format!("{}.{}", g.database, g.object.as_deref().unwrap_or("*"));
-            let (privileges, all) = (
-                g.privileges,
-                [PrivilegeSet::OF_DATABASES, PrivilegeSet::ALL],
-            );
+            let privileges = g.privileges;
+            let all = [PrivilegeSet::OF_DATABASES, PrivilegeSet::ALL];
             let is_all = privileges.has_all(all[usize::from(g.database == "*")]);
             add(
                 on,

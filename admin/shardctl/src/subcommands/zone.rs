@@ -50,7 +50,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         Verb::List => list(client).await,
         Verb::Evacuate { zone, options } => evacuate(client, zone, options).await,
         Verb::Restore { zone, options } => {
-            let (zone, evacuated) = (zone.clone(), false);
+            let zone = zone.clone();
+            let evacuated = false;
             let command = ReplicationCommand::EvacuateZone { zone, evacuated };
             Submitted::new(client, command, options, None)
                 .await?

@@ -218,7 +218,8 @@ impl Catalog {
         self.check_no_shard_leaving()?;
         if let Some((id, joining)) = self.reshards.iter().find(|(_, r)| !r.spec.joins.is_empty()) {
             // The DDL would not reach the joining shard.
-            let (object, text) = ("every shard".to_string(), joining.spec.text.clone());
+            let object = "every shard".to_string();
+            let text = joining.spec.text.clone();
             return Err(Rejected::Resharding(id.0, object, text));
         }
         self.last_id += 1;
@@ -328,7 +329,8 @@ impl Catalog {
                 }
             };
             if let Some(o) = objects.iter().find(moved) {
-                let (object, text) = (o.to_string(), reshard.spec.text.clone());
+                let object = o.to_string();
+                let text = reshard.spec.text.clone();
                 return Err(Rejected::Resharding(id.0, object, text));
             }
         }

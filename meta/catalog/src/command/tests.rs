@@ -206,7 +206,8 @@ fn a_definition_is_replaced_unless_it_lacks_the_sharding_key_or_a_job_runs() {
 #[test]
 fn foreign_keys_follow_a_renamed_table() {
     let c = with_foreign_key();
-    let (from, to) = (TableName::new("d", "parent"), TableName::new("d", "mother"));
+    let from = TableName::new("d", "parent");
+    let to = TableName::new("d", "mother");
     let c = finish(&c, "parent", Effect::Rename(vec![(from, to.clone())])).unwrap();
     let child = c.table("d", "child").unwrap();
     assert_eq!(child.definition.foreign_keys[0].table, to);

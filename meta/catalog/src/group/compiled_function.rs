@@ -68,7 +68,8 @@ impl CompiledFunction {
     /// Converts the literals of a sharding rule to a key. The error names the invalid value.
     pub fn key(&self, values: &[BoundLiteral]) -> Result<Vec<KeyValue>, InvalidSharding> {
         if values.len() != self.types.len() {
-            let (given, width) = (values.len(), self.types.len());
+            let given = values.len();
+            let width = self.types.len();
             return Err(InvalidSharding(format!(
                 "the sharding key has {width} columns, but {given} values were given"
             )));
@@ -283,7 +284,8 @@ fn compile_range(parts: &[Partition], types: &[KeyType]) -> Result<CompiledKind,
 }
 
 fn compile_list(parts: &[Partition], types: &[KeyType]) -> Result<CompiledKind, String> {
-    let (mut values, mut default) = (Vec::new(), None);
+    let mut values = Vec::new();
+    let mut default = None;
     for (i, p) in parts.iter().enumerate() {
         let list = match &p.bounds {
             Bounds::Values(list) => list,

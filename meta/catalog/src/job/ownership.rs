@@ -131,7 +131,8 @@ impl JobLease {
 
     /// Returns the command that makes the incarnation `by` the owner.
     pub fn take_over(&self, by: u64) -> Command {
-        let (job, instead_of) = (self.id, self.owner);
+        let job = self.id;
+        let instead_of = self.owner;
         match self.job_type {
             JobType::Reshard => Command::Reshard {
                 job,

@@ -292,7 +292,8 @@ impl Shard {
 
     /// Fails if the instance is the primary or, unless `force`, the last replica that acknowledges commits.
     fn check_dispensable(&self, id: InstanceId, force: bool) -> Result<(), Rejected> {
-        let (shard, name) = (&self.name, self.instance(id).map_or("?", |i| &i.name));
+        let shard = &self.name;
+        let name = self.instance(id).map_or("?", |i| &i.name);
         if id == self.primary().id {
             return invalid(format!(
                 "{name} is the primary of shard {shard}; run shardctl shard switchover {shard} first"

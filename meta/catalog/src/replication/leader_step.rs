@@ -150,7 +150,8 @@ impl Shard {
             }
             LeaderStep::Advance(phase, to) => {
                 let change = self.change_mut()?;
-                (change.phase, change.to) = (*phase, Some(*to));
+                change.phase = *phase;
+                change.to = Some(*to);
             }
             LeaderStep::Promote {
                 primary,
@@ -159,7 +160,8 @@ impl Shard {
                 self.instance_mut(*primary)?;
                 let is_replaced = *primary != self.primary().id;
                 let change = self.change_mut()?;
-                (change.phase, change.to) = (PrimaryChangePhase::Promoting, Some(*primary));
+                change.phase = PrimaryChangePhase::Promoting;
+                change.to = Some(*primary);
                 let kind = change.kind;
                 if let (PrimaryChangeKind::Automatic { at_ms }, true) = (kind, is_replaced) {
                     self.replication.last_failover_ms = at_ms;
@@ -172,7 +174,8 @@ impl Shard {
                 self.replication.is_marked = true;
             }
             LeaderStep::Finish(error) => {
-                let (epoch, error) = (self.change_mut()?.epoch, error.clone());
+                let epoch = self.change_mut()?.epoch;
+                let error = error.clone();
                 self.replication.last_outcome = Some(PrimaryChangeOutcome { epoch, error });
                 self.replication.change = None;
             }

@@ -60,7 +60,8 @@ impl Catalog {
         lease: JobLease,
         transition: JobTransition,
     ) -> Result<(), Rejected> {
-        let (job, was_paused) = (lease.id, lease.state == JobState::Paused);
+        let job = lease.id;
+        let was_paused = lease.state == JobState::Paused;
         let (owner, paused) = match transition {
             JobTransition::TakeOver { by, .. } => (by, was_paused),
             JobTransition::GiveUp { .. } | JobTransition::Pause => (lease.owner, true),

@@ -10,7 +10,8 @@ use crate::{Sharding, TableDefinition};
 fn catalog() -> Catalog {
     let mut c = Catalog::default();
     for n in 1..=3 {
-        let (name, host) = (format!("s{n}"), "h".to_string());
+        let name = format!("s{n}");
+        let host = "h".to_string();
         let port = n;
         c = c.apply(&Command::PutShard { name, host, port }).unwrap();
     }
@@ -75,7 +76,8 @@ fn shards(c: &Catalog) -> Vec<usize> {
 
 #[test]
 fn a_reverted_row_move_invalidates_older_snapshots() {
-    let (c, driver) = (catalog(), 0);
+    let c = catalog();
+    let driver = 0;
     let spec = NewReshard {
         method: ReshardMethod::RowMove,
         ..spread_spec(&c)

@@ -33,7 +33,8 @@ impl Catalog {
                 phase
             }
             (ReshardStep::Fail(failure), Copying) => {
-                (next.spec.goal, next.failure) = (Goal::Finished, Some(failure.clone()));
+                next.spec.goal = Goal::Finished;
+                next.failure = Some(failure.clone());
                 Copying
             }
             (ReshardStep::StartBuffering, Copying) => Buffering,

@@ -124,7 +124,8 @@ impl AccountChange {
 impl Catalog {
     /// Applies a change in place. After an error, the catalog must be discarded.
     pub fn change_account(&mut self, change: &AccountChange) -> Result<(), AccountRefusal> {
-        let (account, key) = (&change.account, change.account.key());
+        let account = &change.account;
+        let key = change.account.key();
         match &change.action {
             AccountAction::CreateUser | AccountAction::CreateRole => {
                 let mut user = User::new(Verifiers(Vec::new()));
@@ -197,7 +198,8 @@ impl User {
             AccountAction::SetPassword(password, now_ms) => {
                 password.check()?;
                 self.password = password.clone();
-                (self.policy.is_expired, self.policy.password_set_ms) = (false, *now_ms);
+                self.policy.is_expired = false;
+                self.policy.password_set_ms = *now_ms;
             }
             AccountAction::SetOption(option, now_ms) => self.policy.set(*option, *now_ms),
             AccountAction::Grant(level, set) | AccountAction::Revoke(level, set) => {

@@ -279,7 +279,8 @@ mod tests {
                 .map(|(level, text)| ((*level).clone(), text.parse().unwrap()));
             Grants::from_iter(grants).for_shards()
         };
-        let (all, shop) = (&GrantLevel::Global, &GrantLevel::Database("shop".into()));
+        let all = &GrantLevel::Global;
+        let shop = &GrantLevel::Database("shop".into());
         let table = &GrantLevel::Table(TableName::new("shop", "t"));
         let read = of(&[(all, "select")]);
         assert_eq!(

@@ -88,7 +88,8 @@ impl LoginPolicy {
             Blocked => self.blocked_until_ms = now_ms + u64::from(self.lock_days) * DAY_MS,
         }
         if matches!(option, Locked(false) | FailedLoginsMax(_) | LockTime(_)) {
-            (self.blocked_until_ms, self.unlocked_ms) = (0, now_ms);
+            self.blocked_until_ms = 0;
+            self.unlocked_ms = now_ms;
         }
         if self.password_set_ms == 0 {
             self.password_set_ms = now_ms;

@@ -220,7 +220,8 @@ fn only<T>(replies: PeerReplies<T>) -> Result<T, PeerError> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broadcast_lists_the_caller_first_and_reports_unresponsive_proxies() {
     let service = Service::default();
-    let (a, _b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let _b = proxy(&service, 2).await;
     // An older version, one that is down, and one that is frozen.
     service.put(3, None);
     let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -269,7 +270,8 @@ async fn an_unregistered_caller_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proxy_cannot_impersonate_another() {
     let service = Service::default();
-    let (a, _b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let _b = proxy(&service, 2).await;
     service.put(3, None);
     let peers = without_port(a.identity.clone(), me(3), &service);
     let result = only(peers.call_by_number(2, sessions()).await);
@@ -279,7 +281,8 @@ async fn a_proxy_cannot_impersonate_another() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fenced_proxy_is_refused_though_its_connection_is_open() {
     let service = Service::default();
-    let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let b = proxy(&service, 2).await;
     assert!(of(&a, 2, sessions()).await.is_ok());
     // The fenced proxy does not know that yet, so its own list still has the peer.
     let old = Service::default();
@@ -301,7 +304,8 @@ async fn a_fenced_proxy_is_refused_though_its_connection_is_open() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_for_an_earlier_incarnation_is_refused() {
     let service = Service::default();
-    let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let b = proxy(&service, 2).await;
     service.put(8, Some(b.port()));
     let result = of(&a, 8, kill()).await;
     assert_eq!(
@@ -351,7 +355,8 @@ async fn a_large_reply_is_refused_by_either_side() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_of_a_newer_version_is_refused_as_unknown() {
     let service = Service::default();
-    let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let b = proxy(&service, 2).await;
     let request = Request {
         from: 1,
         to: 2,
@@ -383,8 +388,10 @@ async fn concurrent_calls_are_limited_and_cancelled_with_their_caller() {
         slow_kill: true,
         ..Default::default()
     };
-    let (killing, cancelled) = (fake.killing.clone(), fake.cancelled.clone());
-    let (a, c) = (proxy(&service, 1).await, proxy(&service, 3).await);
+    let killing = fake.killing.clone();
+    let cancelled = fake.cancelled.clone();
+    let a = proxy(&service, 1).await;
+    let c = proxy(&service, 3).await;
     let _b = proxy_with(&service, 2, one_at_a_time, fake).await;
     let waiting = a.peers.clone();
     let call = tokio::spawn(async move { waiting.call_by_number(2, kill()).await });
@@ -407,7 +414,8 @@ async fn concurrent_calls_are_limited_and_cancelled_with_their_caller() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_the_service_the_cached_list_is_used_and_marked_stale() {
     let service = Service::default();
-    let (a, _b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let _b = proxy(&service, 2).await;
     assert_eq!(a.peers.call_all(sessions()).await.stale, None);
     service.1.store(true, Ordering::SeqCst);
     tokio::time::sleep(Duration::from_millis(1_100)).await;
@@ -423,7 +431,8 @@ async fn without_the_service_the_cached_list_is_used_and_marked_stale() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unauthenticated_clients_block_the_port_only_until_the_handshake_timeout() {
     let service = Service::default();
-    let (a, b) = (proxy(&service, 1).await, proxy(&service, 2).await);
+    let a = proxy(&service, 1).await;
+    let b = proxy(&service, 2).await;
     let mut unauthenticated = Vec::new();
     for _ in 0..64 {
         unauthenticated.push(TcpStream::connect(&b.at).await.unwrap());

@@ -109,7 +109,8 @@ impl Net {
             0
         };
         let delay = |s: &mut State| Duration::from_millis(1 + s.rng.below(20 + slow));
-        let (request_delay, response_delay) = (delay(&mut s), delay(&mut s));
+        let request_delay = delay(&mut s);
+        let response_delay = delay(&mut s);
         Delivery {
             request_delay,
             response_delay,
@@ -137,7 +138,9 @@ impl Transport for SimTransport {
         body: Vec<u8>,
         time: Duration,
     ) -> BoxFuture<Result<Vec<u8>, HttpError>> {
-        let (net, from, to) = (self.net.clone(), self.from.clone(), to.to_string());
+        let net = self.net.clone();
+        let from = self.from.clone();
+        let to = to.to_string();
         Box::pin(async move {
             let delivery = net.delivery(&from, &to);
             let at = to.clone();
@@ -153,7 +156,8 @@ impl Transport for SimTransport {
                 let why = "it is down".to_string();
                 let raft = net.node(&to).ok_or(HttpError::NotSent { at: to, why })?;
                 if delivery.twice {
-                    let (raft, body) = (raft.clone(), body.clone());
+                    let raft = raft.clone();
+                    let body = body.clone();
                     tokio::spawn(async move {
                         tokio::time::sleep(delivery.response_delay).await;
                         receive(&raft, path, &body).await

@@ -93,7 +93,8 @@ impl World {
 
     async fn power_on(&mut self, at: usize) {
         let p = &mut self.places[at];
-        let (disk, transport) = (Arc::new(p.medium.attach()), self.net.transport(&p.name));
+        let disk = Arc::new(p.medium.attach());
+        let transport = self.net.transport(&p.name);
         let node = MetaNode::start_with_transport(p.id, disk, Some(transport), None)
             .await
             .unwrap();
@@ -155,10 +156,8 @@ impl World {
         let Ok(guard) = self.context.members.clone().try_lock_owned() else {
             return;
         };
-        let (context, back) = (
-            self.context.clone(),
-            SimRng::new(id ^ self.rng.below(1 << 30)),
-        );
+        let context = self.context.clone();
+        let back = SimRng::new(id ^ self.rng.below(1 << 30));
         tokio::spawn(async move {
             let _guard = guard;
             let address = name(id);

@@ -30,7 +30,8 @@ impl TableMap {
             r.u8("name terminator")?;
             Ok(String::from_utf8_lossy(name).into())
         };
-        let (database, table) = (name()?, name()?);
+        let database = name()?;
+        let table = name()?;
         let count = r.lenenc("column count")? as usize;
         let kinds = r.bytes(count, "column types")?;
         let mut metadata = Reader::new(r.lenenc_bytes("column metadata")?);

@@ -61,7 +61,8 @@ fn keys_are_found_among_values_of_every_type() {
 
 #[test]
 fn prepared_xid_matches_the_xa_end_statement() {
-    let (end, prepared) = (bytes(XA_END), bytes(PREPARED));
+    let end = bytes(XA_END);
+    let prepared = bytes(PREPARED);
     let end = event(&end, true).unwrap().content;
     assert_eq!(
         end,
@@ -76,7 +77,8 @@ fn prepared_xid_matches_the_xa_end_statement() {
 
 #[test]
 fn damaged_events_are_errors() {
-    let (map, written) = (map(), bytes(WRITE));
+    let map = map();
+    let written = bytes(WRITE);
     for end in 0..written.len() {
         if let Ok(Event {
             content: EventContent::Rows(rows),

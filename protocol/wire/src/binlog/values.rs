@@ -83,17 +83,20 @@ impl Layout {
             140 => Layout::OpaqueLengthPrefixed(metadata.u8(WHAT)?),
             141 => Layout::OpaqueLengthPrefixed(prefix_len(metadata.u16(WHAT)?.into())),
             16 => {
-                let (bits, bytes) = (metadata.u8(WHAT)?, metadata.u8(WHAT)?);
+                let bits = metadata.u8(WHAT)?;
+                let bytes = metadata.u8(WHAT)?;
                 Layout::Opaque(usize::from(bytes) + usize::from(bits > 0))
             }
             246 => {
-                let (precision, scale) = (metadata.u8(WHAT)?, metadata.u8(WHAT)?);
+                let precision = metadata.u8(WHAT)?;
+                let scale = metadata.u8(WHAT)?;
                 Layout::Decimal(DecimalForm::new(precision, scale)?)
             }
             // VECTOR, JSON, the BLOBs and GEOMETRY.
             242 | 245 | 249..=252 | 255 => Layout::OpaqueLengthPrefixed(metadata.u8(WHAT)?),
             247 | 248 | 254 => {
-                let (real, len) = (metadata.u8(WHAT)?, metadata.u8(WHAT)?);
+                let real = metadata.u8(WHAT)?;
+                let len = metadata.u8(WHAT)?;
                 match real {
                     // ENUM: the index of the value.
                     247 if len <= 2 => Layout::Integer(len),
@@ -127,7 +130,8 @@ impl Layout {
                 // Bits: sign, 17 for year * 13 + month, then 5, 5, 6 and 6 for day, hour, minute and second.
                 let n = big_endian(r.bytes(5, "date and time")?) & 0x7f_ffff_ffff;
                 let micros = micros(r, digits)?;
-                let (months, day) = ((n >> 22) as u16, (n >> 17 & 31) as u8);
+                let months = (n >> 22) as u16;
+                let day = (n >> 17 & 31) as u8;
                 let time = ((n >> 12 & 31) as u8, (n >> 6 & 63) as u8, (n & 63) as u8);
                 FieldValue::DateTime((months / 13, (months % 13) as u8, day), time, micros)
             }

@@ -9,7 +9,8 @@ const ROW: &[u8] = &[0, 0, 1, b'x'];
 const ERR: &[u8] = b"\xff\x51\x04#HY000lost";
 
 fn packets(payloads: &[&[u8]]) -> Vec<u8> {
-    let (mut out, mut seq) = (Vec::new(), 1);
+    let mut out = Vec::new();
+    let mut seq = 1;
     for payload in payloads {
         put_packet(&mut out, &mut seq, payload);
     }
@@ -22,7 +23,8 @@ fn check(executions: &[[&[&[u8]]; 2]]) {
     for piece in [1, 2, 3, 7, 1 << 20] {
         let sent = SentColumns::new(&[b"a".to_vec(), b"b".to_vec()]);
         for (n, [input, expected]) in executions.iter().enumerate() {
-            let (mut filter, mut out) = (ColumnsFilter::default(), Vec::new());
+            let mut filter = ColumnsFilter::default();
+            let mut out = Vec::new();
             filter.expect_results(false, Some(sent.clone()));
             for bytes in packets(input).chunks(piece) {
                 filter.pass(&mut bytes.to_vec(), &mut out).unwrap();
@@ -34,10 +36,8 @@ fn check(executions: &[[&[&[u8]]; 2]]) {
 
 #[test]
 fn definitions_are_sent_when_they_change() {
-    let (old, new): (&[&[u8]], &[&[u8]]) = (
-        &[&[2], b"a", b"b", END, ROW, END],
-        &[&[1], b"a", END, ROW, END],
-    );
+    let old: &[&[u8]] = &[&[2], b"a", b"b", END, ROW, END];
+    let new: &[&[u8]] = &[&[1], b"a", END, ROW, END];
     check(&[
         [old, &[&[2, 0], END, ROW, END]],
         [new, &[&[1, 1], b"a", END, ROW, END]],

@@ -81,7 +81,8 @@ pub fn next_row(rows: &mut Reader<'_>, types: &[u8]) -> Result<Option<ParamList>
 
 /// Appends the command for server statement `id`, with the types and rows as the client sent them.
 pub fn put(out: &mut Vec<u8>, id: u32, types: &[u8], rows: &[u8]) {
-    let (id, flags) = (id.to_le_bytes(), SEND_TYPES.to_le_bytes());
+    let id = id.to_le_bytes();
+    let flags = SEND_TYPES.to_le_bytes();
     ClientCommand::StmtBulkExecute.put(out, &[&id, &flags, types, rows]);
 }
 

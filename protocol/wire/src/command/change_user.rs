@@ -7,8 +7,10 @@ use crate::read::{Malformed, Reader};
 
 /// Appends the command, without a database and without attributes. `auth` has at most 255 bytes.
 pub fn put(out: &mut Vec<u8>, user: &str, auth: &[u8], collation: u16, plugin: &str) {
-    let (length, collation) = ([auth.len() as u8], collation.to_le_bytes());
-    let (user, plugin) = (user.as_bytes(), plugin.as_bytes());
+    let length = [auth.len() as u8];
+    let collation = collation.to_le_bytes();
+    let user = user.as_bytes();
+    let plugin = plugin.as_bytes();
     let parts = [user, &[0], &length, auth, &[0], &collation, plugin, &[0, 0]];
     ClientCommand::ChangeUser.put(out, &parts);
 }

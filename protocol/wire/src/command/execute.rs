@@ -37,7 +37,8 @@ impl<'a> Execute<'a> {
         let id = r.u32("statement id")?;
         let flags = r.u8("flags")?;
         r.u32("iteration count")?;
-        let (mut null_bitmap, mut types): (&[u8], _) = (&[], None);
+        let mut null_bitmap: &[u8] = &[];
+        let mut types = None;
         if params > 0 {
             null_bitmap = r.bytes(params.div_ceil(8), "null bitmap")?;
             if r.u8("new-params-bound")? == 1 {
@@ -189,7 +190,8 @@ pub struct Execution<'a> {
 impl Execution<'_> {
     /// Appends the command.
     pub fn put(&self, out: &mut Vec<u8>) {
-        let (id, iterations) = (self.id.to_le_bytes(), 1u32.to_le_bytes());
+        let id = self.id.to_le_bytes();
+        let iterations = 1u32.to_le_bytes();
         let head: [&[u8]; 3] = [&id, &[self.flags], &iterations];
         let [id, flags, iterations] = head;
         if self.types.is_empty() {

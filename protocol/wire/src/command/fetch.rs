@@ -23,7 +23,8 @@ impl Fetch {
 
     /// Appends the command.
     pub fn put(self, out: &mut Vec<u8>) {
-        let (id, rows) = (self.id.to_le_bytes(), self.rows.to_le_bytes());
+        let id = self.id.to_le_bytes();
+        let rows = self.rows.to_le_bytes();
         ClientCommand::StmtFetch.put(out, &[&id, &rows]);
     }
 }

@@ -101,7 +101,8 @@ mod tests {
             warnings: 0,
         };
         for (deprecate, packets) in [(true, 4), (false, 6)] {
-            let (mut out, mut seq) = (Vec::new(), 1);
+            let mut out = Vec::new();
+            let mut seq = 1;
             p.encode(&mut out, &mut seq, 9, deprecate, 2);
             assert_eq!(seq, 1 + packets);
             let ok = PrepareOk::decode(&out[4..16]).unwrap();

@@ -27,7 +27,8 @@ impl<'a> LongDataPiece<'a> {
 
     /// Appends the command.
     pub fn put(&self, out: &mut Vec<u8>) {
-        let (id, parameter) = (self.id.to_le_bytes(), self.parameter.to_le_bytes());
+        let id = self.id.to_le_bytes();
+        let parameter = self.parameter.to_le_bytes();
         ClientCommand::StmtSendLongData.put(out, &[&id, &parameter, self.bytes]);
     }
 }

@@ -9,7 +9,9 @@ use crate::resultset::{ResultSet, RowFormat};
 
 /// Feeds `bytes` in chunks of `piece` bytes; returns the forwarded bytes, the control packets and the framer.
 fn feed(mut f: Framer, bytes: &[u8], piece: usize) -> (Vec<u8>, Vec<Control>, Framer) {
-    let (mut passed, mut controls, mut carry) = (Vec::new(), Vec::new(), Vec::new());
+    let mut passed = Vec::new();
+    let mut controls = Vec::new();
+    let mut carry = Vec::new();
     for chunk in bytes.chunks(piece) {
         carry.extend_from_slice(chunk);
         loop {
@@ -35,7 +37,8 @@ fn result(caps: u64, status: u16) -> Vec<u8> {
     let mut set = ResultSet::with_text_columns(&["a", "b"]);
     set.row(["1", "x"]);
     set.row(["2", ""]);
-    let (mut out, mut seq) = (Vec::new(), 1);
+    let mut out = Vec::new();
+    let mut seq = 1;
     set.encode(&mut out, &mut seq, caps, status, RowFormat::Text);
     out
 }
@@ -92,7 +95,8 @@ fn prepare_responses_of_every_shape() {
                 columns: mk(c),
                 warnings: 0,
             };
-            let (mut bytes, mut seq) = (Vec::new(), 1);
+            let mut bytes = Vec::new();
+            let mut seq = 1;
             response.encode(&mut bytes, &mut seq, 1, deprecate, 2);
             for piece in [1, 6, 1000].into_iter().filter(|n| *n > 1 || p < 100) {
                 let (passed, _, f) = feed(Framer::new(Expect::Prepare, deprecate), &bytes, piece);
@@ -170,7 +174,8 @@ fn pause_separates_columns_from_rows_for_any_fragmentation() {
         for piece in 1..bytes.len() {
             let mut f = Framer::new(Expect::Result, deprecate);
             f.pause_at_rows();
-            let (mut rows, mut carry) = (Vec::new(), Vec::new());
+            let mut rows = Vec::new();
+            let mut carry = Vec::new();
             for chunk in bytes.chunks(piece) {
                 carry.extend_from_slice(chunk);
                 loop {

@@ -22,7 +22,8 @@ fn response(deprecate_eof: bool) -> Vec<u8> {
 /// Collects all events while feeding the response in chunks of `size` bytes.
 fn items(bytes: &[u8], deprecate_eof: bool, size: usize) -> Vec<RowEvent> {
     let mut reader = RowReader::new(deprecate_eof, 1 << 30);
-    let (mut buf, mut out) = (Vec::new(), Vec::new());
+    let mut buf = Vec::new();
+    let mut out = Vec::new();
     for piece in bytes.chunks(size) {
         buf.extend_from_slice(piece);
         loop {

@@ -81,7 +81,8 @@ impl Sequence {
     }
 
     pub(super) fn next_claim(&mut self, cx: &mut Surroundings<'_>) -> Option<IdAction> {
-        let (own, now) = (&self.own, cx.now);
+        let own = &self.own;
+        let now = cx.now;
         let is_unregistered = cx.heartbeats.is_some_and(|h| h.incarnation == 0);
         let is_paused = is_before(now, own.claim_at) || is_unregistered || self.is_closed;
         if own.claiming.is_some() || is_paused {
@@ -111,7 +112,8 @@ impl Sequence {
             unreachable,
             settled: cx.settled(),
         };
-        (self.own.claiming, self.own.must_claim) = (Some((now, claim)), false);
+        self.own.claiming = Some((now, claim));
+        self.own.must_claim = false;
         Some(IdAction::Claim(now, claim))
     }
 
@@ -141,7 +143,8 @@ impl Sequence {
     }
 
     fn install(&mut self, claim: &SequenceClaim, grant: SequenceGrant, cx: &mut Surroundings<'_>) {
-        let (from, term) = (cx.takeover_at(&grant), grant.term);
+        let from = cx.takeover_at(&grant);
+        let term = grant.term;
         self.raise_floor(grant.floor);
         let own = &mut self.own;
         let role = match (grant.holder, own.role) {
@@ -154,7 +157,9 @@ impl Sequence {
         if role != own.role {
             // Another holder may have generated greater ids.
             own.reserve.append(&mut own.block);
-            (own.role, own.last_block, own.borrowing) = (role, None, None);
+            own.role = role;
+            own.last_block = None;
+            own.borrowing = None;
             own.suspect_until = None;
         }
         own.reserve.discard_below(grant.floor);
@@ -168,12 +173,14 @@ impl Sequence {
         if claim.unreachable.is_some() {
             own.suspect_until = None;
         }
-        (own.generation, own.leased) = (grant.generation, grant.leased);
+        own.generation = grant.generation;
+        own.leased = grant.leased;
         self.last_error = None;
     }
 
     pub(super) fn next_borrow(&mut self, cx: &Surroundings<'_>) -> Option<IdAction> {
-        let (own, now) = (&self.own, cx.now);
+        let own = &self.own;
+        let now = cx.now;
         let Role::Borrower(holder) = own.role else {
             return None;
         };
@@ -228,7 +235,8 @@ impl Sequence {
 
     /// Divides borrowed ids among the requests of the batch.
     fn distribute(&mut self, BorrowedIds { mut ids, leased }: BorrowedIds) -> Vec<IdAction> {
-        (self.own.suspect_until, self.own.degraded_until) = (None, None);
+        self.own.suspect_until = None;
+        self.own.degraded_until = None;
         self.raise_position(ids.end);
         if leased.next > self.own.leased.next && leased.joins >= self.own.leased.joins {
             self.own.leased = leased;

@@ -152,7 +152,8 @@ impl World {
     }
 
     fn insert(&mut self, n: usize, count: u64) {
-        let (by, at_least) = (Requester::Session(0), 0);
+        let by = Requester::Session(0);
+        let at_least = 0;
         let request = IdRequest {
             by,
             count,
@@ -219,11 +220,10 @@ impl World {
     fn run(&mut self, has_outages: bool) {
         for _ in 0..6_000 {
             self.now += Duration::from_millis(10);
-            let (n, pause) = (self.below(PROXIES), self.below(8_000) as u64);
-            let (until, count) = (
-                Some(self.now + Duration::from_millis(pause)),
-                pause % 20 + 1,
-            );
+            let n = self.below(PROXIES);
+            let pause = self.below(8_000) as u64;
+            let until = Some(self.now + Duration::from_millis(pause));
+            let count = pause % 20 + 1;
             match self.below(1_000) {
                 0 if has_outages => self.down_until = until,
                 1 | 2 => self.nodes[n].frozen_until = until,

@@ -130,7 +130,8 @@ fn time(sent: &[u8]) -> String {
     let four = |i: usize| (0..4).map(|n| byte(i + n) << (8 * n)).sum::<u32>();
     let sign = if byte(1) == 1 { "-" } else { "" };
     let hours = u64::from(four(2)) * 24 + u64::from(byte(6));
-    let (minutes, seconds) = (byte(7), byte(8));
+    let minutes = byte(7);
+    let seconds = byte(8);
     format!(
         "TIME'{sign}{hours:02}:{minutes:02}:{seconds:02}{}'",
         fraction(four(9))

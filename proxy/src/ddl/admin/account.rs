@@ -42,7 +42,8 @@ pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<
 }
 
 async fn set_role(s: &mut Session, choice: &RoleChoice) -> Result<(), ExecError> {
-    let (catalog, account) = (s.worker.catalog(), s.client.user.account());
+    let catalog = s.worker.catalog();
+    let account = s.client.user.account();
     let user = catalog
         .user(&account)
         .filter(|_| s.client.user.is_catalog_user());
@@ -115,10 +116,8 @@ pub(crate) async fn revoke_on_dropped_routine(s: &mut Session, name: &ObjectName
         .as_deref()
         .or(s.client.database.name())
         .unwrap_or_default();
-    let (level, catalog) = (
-        GrantLevel::Routine(RoutineId::new(kind, database, &name.name)),
-        s.worker.catalog(),
-    );
+    let level = GrantLevel::Routine(RoutineId::new(kind, database, &name.name));
+    let catalog = s.worker.catalog();
     let revoke = |(key, user): (&String, &catalog::User)| {
         let held = Some(user.grants().at(&level)).filter(|held| !held.is_empty())?;
         Some(AccountChange {

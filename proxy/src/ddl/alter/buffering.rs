@@ -112,7 +112,8 @@ impl DdlExecutor<'_> {
         plan: &ShardPlan,
         limit: Duration,
     ) -> Result<Option<ReleaseTimer>, ExecError> {
-        let (began, mut wait) = (Instant::now(), FIRST_WAIT);
+        let began = Instant::now();
+        let mut wait = FIRST_WAIT;
         loop {
             wait = wait.min(self.pause_limit() / 2);
             if self.try_drain(job, wait).await? {

@@ -109,7 +109,8 @@ impl AlterRequest<'_> {
     /// Falls back to `plan`, unless the statement needs the rebuild that is impossible for the reason `why`.
     fn without_rebuild(&self, why: &str, plan: ShardPlan) -> Result<AlterPlan, ExecError> {
         if self.changes_key {
-            let (table, why) = (self.table.name.to_string(), why.to_string());
+            let table = self.table.name.to_string();
+            let why = why.to_string();
             return Err(DdlError::AlterShardingKey { table, why }.into());
         }
         Ok(AlterPlan::OnShards(plan))
@@ -122,7 +123,9 @@ impl DdlExecutor<'_> {
         &mut self,
         request: AlterRequest<'_>,
     ) -> Result<AlterPlan, ExecError> {
-        let (table, clauses, catalog) = (request.table, request.clauses, self.worker.catalog());
+        let table = request.table;
+        let clauses = request.clauses;
+        let catalog = self.worker.catalog();
         let direct = || ShardPlan::unknown(AlterMethod::Direct);
         let resumed = job_of(&catalog, request);
         let shards = self.shards_of(table);
@@ -200,7 +203,8 @@ impl DdlExecutor<'_> {
         request: AlterRequest<'_>,
         probed: &ProbedAlter,
     ) -> Result<(), ExecError> {
-        let (name, catalog) = (&request.table.name, self.worker.catalog());
+        let name = &request.table.name;
+        let catalog = self.worker.catalog();
         schema::postgres::check_definition(name, &probed.create)?;
         if is_revertible(request.actions, request.run) || !can_fail(request, probed) {
             return Ok(());
@@ -346,7 +350,8 @@ fn fall_back(
     facts: AlterFacts,
     (plan, why): (ShardPlan, String),
 ) -> Result<ShardPlan, DdlError> {
-    let (table, lock) = (request.table.name.to_string(), request.clauses.lock);
+    let table = request.table.name.to_string();
+    let lock = request.clauses.lock;
     let is_blocking = facts.algorithm == ServerAlgorithm::Blocking;
     if request.changes_key {
         return Err(DdlError::AlterShardingKey { table, why });

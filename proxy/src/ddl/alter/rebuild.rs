@@ -59,7 +59,8 @@ impl DdlExecutor<'_> {
         request: AlterRequest<'_>,
         probed: &ProbedAlter,
     ) -> Result<Result<NewReshard, String>, ExecError> {
-        let (table, catalog) = (request.table, self.worker.catalog());
+        let table = request.table;
+        let catalog = self.worker.catalog();
         if catalog.is_adapted(&table.placement) {
             return Ok(Err("tables on PostgreSQL are altered in place".to_string()));
         }
@@ -156,7 +157,8 @@ impl DdlExecutor<'_> {
             Err(stop) => {
                 let is_killed = self.client.info.kill_state() != Kill::No
                     && !self.worker.shared.registry.is_draining();
-                let (driver, step) = (0, ReshardStep::Cancel);
+                let driver = 0;
+                let step = ReshardStep::Cancel;
                 // After the cutover it is too late, as it is for a server that is committing the change.
                 let is_late = is_killed
                     && self
@@ -183,7 +185,8 @@ impl DdlExecutor<'_> {
         let is_open =
             |r: &Reshard| r.spec.goal == Goal::CutOver && r.spec.limits.rollback_window_s > 0;
         if catalog.reshards.get(&job).is_some_and(|r| is_open(r)) {
-            let (table, job) = (name.to_string(), job.0);
+            let table = name.to_string();
+            let job = job.0;
             self.notes
                 .note(&DdlError::RebuildReversible { table, job }.into());
         }
@@ -214,7 +217,9 @@ impl DdlExecutor<'_> {
                     .get(&id)
                     .is_some_and(|p| p.stage == STAGE_NO_ROLLBACK)
                 {
-                    let (why, table, job) = (failure.message.clone(), name.to_string(), id.0);
+                    let why = failure.message.clone();
+                    let table = name.to_string();
+                    let job = id.0;
                     return Err(DdlError::RebuildNotRolledBack { why, table, job }.into());
                 }
             }

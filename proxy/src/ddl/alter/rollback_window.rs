@@ -53,7 +53,8 @@ impl DdlExecutor<'_> {
         job: JobId,
         is_forced: bool,
     ) -> Result<bool, ExecError> {
-        let (meta, limit) = (&self.worker.shared.meta, self.lock_wait_timeout());
+        let meta = &self.worker.shared.meta;
+        let limit = self.lock_wait_timeout();
         let catalog = self.worker.shared.catalog();
         let Some(known) = catalog.reshards.get(&job) else {
             return Ok(true);
@@ -70,7 +71,8 @@ impl DdlExecutor<'_> {
                 holds: |c: &Catalog| c.reshards.get(&job).is_some_and(|r| is_open(r)),
                 timeout: limit,
             };
-            let (driver, step) = (0, ReshardStep::SetGoal(Goal::Finished));
+            let driver = 0;
+            let step = ReshardStep::SetGoal(Goal::Finished);
             let command = Command::Reshard { job, driver, step };
             let proposed = precondition.propose(&**meta, &self.client.user.name, command);
             // The window may just have closed by itself.

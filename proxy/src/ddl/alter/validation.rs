@@ -123,7 +123,8 @@ impl DdlExecutor<'_> {
         {
             return Ok(());
         }
-        let (table, column) = (table.name.to_string(), column.to_string());
+        let table = table.name.to_string();
+        let column = column.to_string();
         Err(DdlError::IdsMayBeTruncated { table, column }.into())
     }
 
@@ -207,10 +208,8 @@ impl DdlExecutor<'_> {
         if !conn.shadow_with_copy(table, COPY_BYTES_MAX).await? {
             return Ok(false);
         }
-        let (settings, database) = (
-            &self.client.settings.plain,
-            self.client.database.on_servers(),
-        );
+        let settings = &self.client.settings.plain;
+        let database = self.client.database.on_servers();
         conn.use_session(settings, database).await?;
         let text = for_validation_table(run.text, &run.lexed.tokens, self.client.settings.mode);
         match conn.run(&String::from_utf8_lossy(&text)).await {

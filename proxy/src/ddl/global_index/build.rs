@@ -31,7 +31,8 @@ pub(crate) struct KeyFailure {
 impl KeyFailure {
     /// The phase that drops the keys.
     pub(crate) fn into_phase(self) -> DdlPhase {
-        let (keys, why) = (self.keys, message(&self.error));
+        let keys = self.keys;
+        let why = message(&self.error);
         DdlPhase::DroppingKeys { keys, why }
     }
 }
@@ -44,7 +45,8 @@ pub(crate) fn unsupported_key(table: &Table, why: RuleObstacle) -> ExecError {
 
 /// The error that leaves the job to the job runner.
 fn interruption(job: &ActiveJob, why: &str) -> ExecError {
-    let (job, progress) = (job.id.0, format!("building global indexes: {why}"));
+    let job = job.id.0;
+    let progress = format!("building global indexes: {why}");
     DdlError::JobInterrupted { job, progress }.into()
 }
 
@@ -97,7 +99,8 @@ impl DdlExecutor<'_> {
         job: &ActiveJob,
         name: &TableName,
     ) -> Result<Option<KeyFailure>, ExecError> {
-        let (shared, catalog) = (&self.worker.shared, self.worker.catalog());
+        let shared = &self.worker.shared;
+        let catalog = self.worker.catalog();
         let table = catalog.tables.get(name).ok_or(DdlError::JobCancelled)?;
         let fill = backfill(
             shared.meta.clone(),
@@ -142,7 +145,8 @@ impl DdlExecutor<'_> {
             let is_running =
                 known.state == JobState::Foreground && !self.worker.shared.registry.is_draining();
             if is_running && known.keys_to_drop_on_cancel().is_some() {
-                let (job, transition) = (job.id, JobTransition::Cancel { force: false });
+                let job = job.id;
+                let transition = JobTransition::Cancel { force: false };
                 let _ = self.propose(Command::Job { job, transition }).await;
             }
             return stop;
@@ -206,7 +210,8 @@ impl DdlExecutor<'_> {
         };
         self.publish(job, &phase, (&table, &[])).await?;
         self.abandon_job(job).await?;
-        let (table, keys) = (table.name.to_string(), keys.join(", "));
+        let table = table.name.to_string();
+        let keys = keys.join(", ");
         Err(DdlError::UniqueKeyDropped { why, table, keys }.into())
     }
 
@@ -272,7 +277,8 @@ impl DdlExecutor<'_> {
         let JobKind::Ddl(ddl) = &job.kind else {
             return Ok(false);
         };
-        let (shards, objects) = (ddl.shards.clone(), job.objects.clone());
+        let shards = ddl.shards.clone();
+        let objects = job.objects.clone();
         let active = ActiveJob::new((job.id, job.owner), shards, objects, DdlLock::default());
         if force {
             self.discard_index_tables(&active).await;
@@ -281,7 +287,8 @@ impl DdlExecutor<'_> {
         let (Some(keys), Some(table)) = (job.keys_to_drop_on_cancel(), table) else {
             return Ok(false);
         };
-        let (keys, why) = (keys.to_vec(), "the job was cancelled".to_string());
+        let keys = keys.to_vec();
+        let why = "the job was cancelled".to_string();
         let phase = DdlPhase::DroppingKeys { keys, why };
         self.drop_keys(&active, &mut Table::clone(&table), &phase)
             .await?;

@@ -108,7 +108,8 @@ impl DdlExecutor<'_> {
     async fn try_refresh_definitions(&mut self, names: &[TableName]) -> Result<(), String> {
         for _ in 0..TRIES_MAX {
             let catalog = self.worker.catalog();
-            let (mut tables, mut read) = (Vec::new(), Ok(()));
+            let mut tables = Vec::new();
+            let mut read = Ok(());
             for name in names {
                 match self.definition_update(&catalog, name).await {
                     Ok(new) => tables.extend(new),
@@ -118,7 +119,8 @@ impl DdlExecutor<'_> {
             if tables.is_empty() {
                 return read;
             }
-            let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+            let meta = &self.worker.shared.meta;
+            let user = &self.client.user.name;
             let precondition = Precondition {
                 epoch: catalog.epoch,
                 holds: |now: &Catalog| tables.iter().all(|t| is_current(t, &catalog, now)),

@@ -322,7 +322,8 @@ impl DdlExecutor<'_> {
     }
 
     fn is_truncate(&self, statement: &str) -> bool {
-        let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
+        let mode = self.client.settings.mode;
+        let flavor = self.worker.flavor.get();
         let lexed = Lexed::new(statement.as_bytes(), mode, flavor).unwrap_or_default();
         let first = lexed.tokens.first();
         first.is_some_and(|t| is_word(statement.as_bytes(), *t, b"TRUNCATE"))
@@ -330,7 +331,9 @@ impl DdlExecutor<'_> {
 
     pub(crate) fn partial_failure(&self, job: &ActiveJob) -> ExecError {
         let catalog = self.worker.catalog();
-        let (mut failed, mut pending, mut done) = (Vec::new(), Vec::new(), Vec::new());
+        let mut failed = Vec::new();
+        let mut pending = Vec::new();
+        let mut done = Vec::new();
         for (shard, progress) in &job.shards {
             let name = catalog.shard_name(*shard);
             match progress {
@@ -350,7 +353,8 @@ impl DdlExecutor<'_> {
         failed.extend(count(pending, "not started"));
         failed.extend(count(done, "done"));
         let continues = self.outlasts_failure(job);
-        let (job, progress) = (job.id.0, failed.join("; "));
+        let job = job.id.0;
+        let progress = failed.join("; ");
         if continues {
             DdlError::JobInterrupted { job, progress }.into()
         } else {
@@ -361,7 +365,8 @@ impl DdlExecutor<'_> {
     /// Returns true if the job should go on without its client, because a failover will bring the failed
     /// shard back. A paused job would keep distributed transactions from using the table.
     fn outlasts_failure(&self, job: &ActiveJob) -> bool {
-        let (catalog, ddl) = (self.worker.catalog(), &self.client.ddl);
+        let catalog = self.worker.catalog();
+        let ddl = &self.client.ddl;
         let unfinished = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
         let mut unfinished = unfinished.filter_map(|(id, _)| catalog.shards.get(id));
         !ddl.was_rejected
@@ -407,7 +412,8 @@ impl DdlExecutor<'_> {
             holds: |_: &Catalog| true,
             timeout: self.ddl_timeout(),
         };
-        let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+        let meta = &self.worker.shared.meta;
+        let user = &self.client.user.name;
         let abandon = job.as_owner(Command::AbandonJob { job: job.id });
         let catalog = precondition.propose(&**meta, user, abandon).await?;
         self.worker.set_catalog(catalog.clone());

@@ -49,7 +49,8 @@ pub(crate) fn message(error: &ExecError) -> String {
 /// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead, and one
 /// that a failover has interrupted to the job runner.
 pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
-    let (ddl, shared) = (&s.client.ddl, &s.worker.shared);
+    let ddl = &s.client.ddl;
+    let shared = &s.worker.shared;
     let is_shutdown = shared.registry.closing.load(Ordering::Acquire);
     let Some(lease) = ddl
         .lease
@@ -60,8 +61,10 @@ pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
     let is_interrupted =
         |cause: &Cause| matches!(cause, Cause::Ddl(DdlError::JobInterrupted { .. }));
     let continues = matches!(error, ExecError::Error(e) if is_interrupted(e.cause()));
-    let (meta, error) = (shared.meta.clone(), JobError::Permanent(message(error)));
-    let (job, transition) = (lease.id, JobTransition::Resume);
+    let meta = shared.meta.clone();
+    let error = JobError::Permanent(message(error));
+    let job = lease.id;
+    let transition = JobTransition::Resume;
     // The client's error must not wait for the metadata service, whose outage may be its cause.
     tokio::task::spawn_local(async move {
         let resume = Command::Job { job, transition }.as_job_owner(job, lease.owner);

@@ -67,7 +67,8 @@ impl DdlExecutor<'_> {
         plan: &PartitionPlan,
         statement: &str,
     ) -> Result<PartitionOutcome, ExecError> {
-        let (objects, shards) = (&plan.objects, plan.shards());
+        let objects = &plan.objects;
+        let shards = plan.shards();
         let lock = self.acquire_ddl_lock(objects, shards.first()).await?;
         self.worker.drop_fences_for_partitions(plan).await;
         let origin = JobOrigin {
@@ -82,7 +83,8 @@ impl DdlExecutor<'_> {
             owner: (self.worker.shared.incarnation)(),
             origin: Arc::new(origin),
         };
-        let (task, state) = (plan.task.clone(), JobState::Foreground);
+        let task = plan.task.clone();
+        let state = JobState::Foreground;
         let start = Command::Partition(PartitionCommand::Start { job, task, state });
         let catalog = self.propose_job(start, (objects, shards.first())).await?;
         let ours = catalog.jobs.values().find(|job| job.objects == *objects);
@@ -108,7 +110,8 @@ impl DdlExecutor<'_> {
         id: JobId,
         lock: DdlLock,
     ) -> Result<PartitionOutcome, ExecError> {
-        let (catalog, owner) = (self.worker.catalog(), (self.worker.shared.incarnation)());
+        let catalog = self.worker.catalog();
+        let owner = (self.worker.shared.incarnation)();
         let known = catalog.jobs.get(&id).ok_or(DdlError::JobCancelled)?;
         let (JobKind::Ddl(ddl), Some(task)) = (&known.kind, known.partition_job()) else {
             return Err(DdlError::JobCancelled.into());
@@ -178,7 +181,8 @@ impl DdlExecutor<'_> {
             ExecError::Server(err) => is_transient(err),
             ExecError::Gone => true,
         };
-        let (job, progress) = (job.id.0, message(&error));
+        let job = job.id.0;
+        let progress = message(&error);
         if continues {
             DdlError::JobInterrupted { job, progress }.into()
         } else {
@@ -200,7 +204,8 @@ impl DdlExecutor<'_> {
         let table = table.ok_or(DdlError::JobCancelled)?;
         for child in child_tables(&catalog, table) {
             if self.has_affected_rows(child, change).await? {
-                let (table, child) = (table.name.to_string(), child.name.to_string());
+                let table = table.name.to_string();
+                let child = child.name.to_string();
                 let remedy = "truncate the partition in that table first";
                 return Err(PartitionError::PartitionReferenced {
                     table,
@@ -333,7 +338,8 @@ impl DdlExecutor<'_> {
         change: &PartitionChange,
     ) -> Result<bool, ExecError> {
         for (shard, condition) in affected_rows(table, change) {
-            let (mut conn, name) = (self.connect_for_rows(shard).await?, &table.name);
+            let mut conn = self.connect_for_rows(shard).await?;
+            let name = &table.name;
             let locking = async || {
                 rows::has_rows(&mut conn, name, &condition, true)
                     .await

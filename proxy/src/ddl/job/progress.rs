@@ -96,10 +96,8 @@ impl ActiveJob {
 
     /// The in-doubt state for the shard at index `n`; `last` describes the last known event.
     pub(crate) fn sent(&self, n: usize, last: &str) -> ShardProgress {
-        let (last, before) = (
-            last.to_string(),
-            self.before.get(&self.shards[n].0).copied(),
-        );
+        let last = last.to_string();
+        let before = self.before.get(&self.shards[n].0).copied();
         ShardProgress::Sent { last, before }
     }
 

@@ -56,7 +56,8 @@ impl DdlExecutor<'_> {
         own: (&[TableName], Option<&ShardId>),
     ) -> Result<Arc<Catalog>, ExecError> {
         loop {
-            let (meta, user) = (&self.worker.shared.meta, &self.client.user.name);
+            let meta = &self.worker.shared.meta;
+            let user = &self.client.user.name;
             // An index job holds no DDL lock, and may change the table and end before a proposal arrives.
             let planned = self.worker.catalog();
             let is_index_job = |id| {

@@ -106,7 +106,8 @@ impl DdlExecutor<'_> {
         let Some(deadline) = self.lock_retries_until.filter(|at| Instant::now() < *at) else {
             return false;
         };
-        let (until, info) = (deadline.min(Instant::now() + pause), &self.client.info);
+        let until = deadline.min(Instant::now() + pause);
+        let info = &self.client.info;
         while Instant::now() < until && info.kill_state() == Kill::No {
             tokio::time::sleep(KILL_POLL).await;
         }
@@ -256,7 +257,8 @@ impl DdlExecutor<'_> {
             return if lock.runs_separately {
                 self.run_with_lock_handover(lock, sql, cancel_on).await
             } else {
-                let (login, conn) = (&lock.login, &mut lock.conn);
+                let login = &lock.login;
+                let conn = &mut lock.conn;
                 self.run_on_connection(conn, login, sql, cancel_on).await
             };
         }
@@ -317,7 +319,8 @@ impl DdlExecutor<'_> {
         sql: &str,
         cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
-        let (settings, database) = (&self.client.settings.all, self.client.database.on_servers());
+        let settings = &self.client.settings.all;
+        let database = self.client.database.on_servers();
         let lost = || ShardError::from(AvailabilityError::Disconnected);
         let branch = self.branches.get(shard).ok_or_else(lost)?;
         let login = branch.lease.login();

@@ -67,7 +67,8 @@ impl DdlExecutor<'_> {
                 // The session's own locks block this, so retrying would not help.
                 return Err(DdlError::DdlUnderLockTables.into());
             }
-            let (table, shard) = (table.to_string(), name.to_string());
+            let table = table.to_string();
+            let shard = name.to_string();
             return Err(DdlError::UndoLogInUse { table, shard, why }.into());
         }
         Ok(())

@@ -163,10 +163,8 @@ impl DdlExecutor<'_> {
         if job.objects == objects && own == Some(&shard) {
             return;
         }
-        let (lock, object) = (
-            lock_name(&catalog, &job.objects),
-            display_name(&job.objects),
-        );
+        let lock = lock_name(&catalog, &job.objects);
+        let object = display_name(&job.objects);
         let request = async {
             let mut conn = self.connect_own(shard).await?;
             conn.is_lock_taken(&lock).await

@@ -69,7 +69,8 @@ impl DdlExecutor<'_> {
         if self.is_under_locks() {
             return Ok(());
         }
-        let (groups, limit) = ([vec![table.clone()]], self.lock_wait_timeout());
+        let groups = [vec![table.clone()]];
+        let limit = self.lock_wait_timeout();
         let locked = self
             .lock_with_retries(&groups, (shards, false), limit)
             .await;
@@ -182,7 +183,8 @@ impl DdlExecutor<'_> {
         }
         let all = try_join_all(connecting).await?;
         let locking = all.into_iter().map(async |mut lock| {
-            let (login, thread_id) = (lock.login.clone(), lock.conn.thread_id);
+            let login = lock.login.clone();
+            let thread_id = lock.conn.thread_id;
             let ending = StatementCanceller::with_client(login.clone(), thread_id);
             let locked = ending.wait(
                 self.io,
@@ -198,7 +200,8 @@ impl DdlExecutor<'_> {
                 }
             }
         });
-        let (mut locked, mut timed_out) = (Vec::new(), None);
+        let mut locked = Vec::new();
+        let mut timed_out = None;
         for (lock, done) in join_all(locking).await {
             match done {
                 Some(Ok(_)) => locked.push(lock),
@@ -225,7 +228,8 @@ impl DdlExecutor<'_> {
         sql: &str,
         cancel_on: CancelOn,
     ) -> ShardResponse {
-        let (shard, login) = (first.shard, first.login.clone());
+        let shard = first.shard;
+        let login = first.login.clone();
         let mut locks = vec![first];
         while let Some(more) = self.take_table_lock(shard) {
             locks.push(more);

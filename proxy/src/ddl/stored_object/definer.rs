@@ -139,10 +139,8 @@ impl DdlExecutor<'_> {
     ) -> Result<(), ExecError> {
         let text = query_of_view(query, run);
         let pool = self.worker.pool(shard)?;
-        let (settings, database) = (
-            &self.client.settings.plain,
-            self.client.database.on_servers(),
-        );
+        let settings = &self.client.settings.plain;
+        let database = self.client.database.on_servers();
         let mut lease = pool.lease(self.client.class, settings, database).await?;
         let conn = lease.conn()?;
         conn.plan_session(settings, database);
@@ -162,14 +160,18 @@ impl DdlExecutor<'_> {
 /// Rewrites `SET @@x = 1` to the equivalent `SET @@session.x = 1`. MariaDB does not report the first form as
 /// a session state change, so the value would leak to the connection's next session.
 fn add_session_scopes(run: Run<'_>, splices: &mut Splices) {
-    let (mut in_set, mut depth) = (false, 0usize);
+    let mut in_set = false;
+    let mut depth = 0usize;
     for (i, t) in run.lexed.tokens.iter().enumerate() {
         let before = i.checked_sub(1).and_then(|i| run.lexed.tokens.get(i));
         match t.kind {
             TokenKind::Op(Op::Semicolon) => in_set = false,
             TokenKind::Op(Op::LParen) => depth += 1,
             TokenKind::Op(Op::RParen) => depth = depth.saturating_sub(1),
-            TokenKind::Word if is_word(run.text, *t, b"SET") => (in_set, depth) = (true, 0),
+            TokenKind::Word if is_word(run.text, *t, b"SET") => {
+                in_set = true;
+                depth = 0;
+            }
             TokenKind::SysVar if in_set && depth == 0 => {
                 let is_target = before.is_some_and(|b| {
                     b.kind == TokenKind::Op(Op::Comma) || is_word(run.text, *b, b"SET")

@@ -97,8 +97,10 @@ impl DdlExecutor<'_> {
         name: &TableName,
         rows: &ViewRows,
     ) -> Result<(), ExecError> {
-        let (catalog, flavor) = (self.worker.catalog(), self.worker.flavor.get());
-        let (views, shards) = (views_naming(&catalog, name), catalog.native_shards());
+        let catalog = self.worker.catalog();
+        let flavor = self.worker.flavor.get();
+        let views = views_naming(&catalog, name);
+        let shards = catalog.native_shards();
         for used in views.iter().map(|view| &view.name).chain([name]) {
             let matters = |object: &StoredObject| match rows {
                 _ if object.kind == "view" => false,
@@ -146,7 +148,8 @@ impl DdlExecutor<'_> {
         if sync.blockers.is_empty() {
             return self.install_routines(&mut sync).await;
         }
-        let (table, objects) = (name.to_string(), sync.blockers.iter().collect::<NameList>());
+        let table = name.to_string();
+        let objects = sync.blockers.iter().collect::<NameList>();
         Err(DdlError::DependentObjects { table, objects }.into())
     }
 
@@ -157,7 +160,8 @@ impl DdlExecutor<'_> {
         spread: TableDistribution,
         scope: &SearchScope,
     ) -> Result<Vec<StoredObject>, ExecError> {
-        let (class, fresh) = (self.client.class, self.worker.fresh.clone());
+        let class = self.client.class;
+        let fresh = self.worker.fresh.clone();
         let found: Result<_, ShardError> = match self.management_login(shard) {
             Some(_) => {
                 let search =

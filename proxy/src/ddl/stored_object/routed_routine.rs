@@ -28,8 +28,11 @@ pub(super) fn catalog_id(
     is_local: bool,
     run: Run<'_>,
 ) -> Option<RoutineId> {
-    let (catalog, (text, tokens)) = (&**run.catalog, (run.text, &run.lexed.tokens[..]));
-    let (flavor, mode) = (s.worker.flavor.get(), s.client.settings.mode);
+    let catalog = &**run.catalog;
+    let text = run.text;
+    let tokens = &run.lexed.tokens[..];
+    let flavor = s.worker.flavor.get();
+    let mode = s.client.settings.mode;
     let database = name.database.as_deref().or(s.client.database.name())?;
     let id = RoutineId::new(kind_of(text, tokens)?.0, database, &name.name);
     let called = calls((text, tokens), Some(database), (flavor, mode));
@@ -110,11 +113,10 @@ impl DdlExecutor<'_> {
         default_shard: ShardId,
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let (shards, catalog) = (self.worker.shared.directory.clone(), self.worker.catalog());
-        let (mut sync, flavor) = (
-            RoutineSync::new(&shards, &catalog),
-            self.worker.flavor.get(),
-        );
+        let shards = self.worker.shared.directory.clone();
+        let catalog = self.worker.catalog();
+        let mut sync = RoutineSync::new(&shards, &catalog);
+        let flavor = self.worker.flavor.get();
         let conn = sync.conn(default_shard).await?;
         let database_collation = conn.database_collation(&id.name.database).await?;
         let definer = self.with_definer(run)?.map(|(definer, _)| definer);
@@ -169,7 +171,8 @@ impl DdlExecutor<'_> {
         id: &RoutineId,
         default_shard: ShardId,
     ) -> Result<(), ExecError> {
-        let (shards, catalog) = (self.worker.shared.directory.clone(), self.worker.catalog());
+        let shards = self.worker.shared.directory.clone();
+        let catalog = self.worker.catalog();
         let mut sync = RoutineSync::new(&shards, &catalog);
         sync.add_routines(default_shard, vec![id.clone()]).await?;
         check_blockers(&sync, id)?;
@@ -188,11 +191,9 @@ impl DdlExecutor<'_> {
 
     /// Warns of each routine in the statement's databases that it has made impossible to call.
     pub(crate) fn warn_of_broken_routines(&mut self, run: Run<'_>) {
-        let (before, now, flavor) = (
-            &self.initial_catalog,
-            self.worker.catalog(),
-            self.worker.flavor.get(),
-        );
+        let before = &self.initial_catalog;
+        let now = self.worker.catalog();
+        let flavor = self.worker.flavor.get();
         for (id, routine) in now.routines.iter() {
             if !run
                 .plan

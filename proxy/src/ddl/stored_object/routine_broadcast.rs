@@ -60,7 +60,8 @@ impl DdlExecutor<'_> {
             return Ok(());
         };
         let database = name.database.as_deref().or(self.client.database.name());
-        let (database, name) = (database.map(str::to_string), name.name.clone());
+        let database = database.map(str::to_string);
+        let name = name.name.clone();
         let drop = kind.drop_if_exists(&ObjectName { database, name }.quoted());
         let mut shards = self.worker.catalog().native_shards();
         shards.retain(|s| *s != default_shard);

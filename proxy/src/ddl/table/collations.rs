@@ -50,7 +50,8 @@ impl DdlExecutor<'_> {
         statement: &str,
         shards: &[ShardId],
     ) -> Result<(), ExecError> {
-        let (text, mode) = (statement.as_bytes(), self.client.settings.mode);
+        let text = statement.as_bytes();
+        let mode = self.client.settings.mode;
         let lexed = Lexed::new(text, mode, self.worker.flavor.get()).unwrap_or_default();
         let charsets = charsets_without_collation(Cursor::new(text, &lexed.tokens, mode));
         if charsets.is_empty() || shards.len() < 2 {

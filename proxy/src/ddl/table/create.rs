@@ -398,7 +398,8 @@ impl DdlExecutor<'_> {
         name: &TableName,
         shard: ShardId,
     ) -> Result<TableDefinition, ExecError> {
-        let (class, fresh) = (self.client.class, self.worker.fresh.clone());
+        let class = self.client.class;
+        let fresh = self.worker.fresh.clone();
         let found = if self.management_login(shard).is_some() {
             self.read_metadata(shard, async |conn| read::table(conn, name).await)
                 .await?

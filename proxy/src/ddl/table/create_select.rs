@@ -70,7 +70,8 @@ pub(crate) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
         let table = name.to_string();
         return Some(Err(DdlError::SelectIntoPartitioned { table }.into()));
     }
-    let (text, settings) = (parts.splittable_text(run), definition_settings(s, true));
+    let text = parts.splittable_text(run);
+    let settings = definition_settings(s, true);
     let run = Run { text: &text, ..run };
     Some(
         run_with_variables(s, &settings, async |s| {
@@ -154,7 +155,8 @@ pub(crate) async fn run_temporary(
     if t.if_not_exists || t.or_replace {
         return None;
     }
-    let (text, settings) = (parts.splittable_text(run), definition_settings(s, false));
+    let text = parts.splittable_text(run);
+    let settings = definition_settings(s, false);
     let run = Run { text: &text, ..run };
     Some(
         run_with_variables(s, &settings, async |s| {

@@ -136,7 +136,8 @@ impl DdlExecutor<'_> {
         let Some((JobKind::Ddl(d), found)) = found.map(|job| (&job.kind, job)) else {
             return false;
         };
-        let (shards, objects) = (d.shards.clone(), found.objects.clone());
+        let shards = d.shards.clone();
+        let objects = found.objects.clone();
         let mut job = ActiveJob::new((id, found.owner), shards, objects, DdlLock::default());
         let dropped =
             tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
@@ -156,7 +157,8 @@ impl PendingTable {
         s: &mut Session,
         rows: impl AsyncFnOnce(&mut Session) -> ExecResult,
     ) -> ExecResult {
-        let (job, effect) = (self.job.id, self.effect());
+        let job = self.job.id;
+        let effect = self.effect();
         s.client.ddl.filling = Some(Box::new(Command::FinishJob { job, effect }));
         let original_mode = s.client.transactions.mode;
         if s.client.transaction_mode(&s.worker) == TransactionMode::Compensating {

@@ -42,7 +42,8 @@ pub(crate) async fn run(
     {
         return None;
     }
-    let (text, settings) = (parts.splittable_text(run), definition_settings(s, true));
+    let text = parts.splittable_text(run);
+    let settings = definition_settings(s, true);
     let run = Run { text: &text, ..run };
     let interim = quote_qualified(&name.database, INTERIM);
     let new = NewTable {

@@ -115,7 +115,8 @@ impl DdlExecutor<'_> {
         if !mariadb {
             names = order_by_foreign_keys(&self.worker.catalog(), names);
         }
-        let (mut missing, mut views) = (Vec::new(), Vec::new());
+        let mut missing = Vec::new();
+        let mut views = Vec::new();
         for name in order_by_triggers(&self.worker.catalog(), names)? {
             let Some(entry) = self.find(&name) else {
                 if !self.drop_sequence(&name).await? {

@@ -69,7 +69,8 @@ impl DdlExecutor<'_> {
         let sql = plan.splices.clone().apply(run.text);
         let [sql, sent] =
             [&sql[..], run.text].map(|text| String::from_utf8_lossy(text).into_owned());
-        let (is_changed, renames) = (sql != sent, plan.renames.clone());
+        let is_changed = sql != sent;
+        let renames = plan.renames.clone();
         self.planned_keys = Some(PlannedKeys {
             table: name.clone(),
             plan,
@@ -108,7 +109,8 @@ impl DdlExecutor<'_> {
         plan: impl Fn(&KeyStatement<'_>) -> Result<KeyPlan, DdlError>,
     ) -> Result<KeyPlan, ExecError> {
         let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
-        let (catalog, clauses) = (self.worker.catalog(), ConstraintClauses::of(cursor));
+        let catalog = self.worker.catalog();
+        let clauses = ConstraintClauses::of(cursor);
         for added in &clauses.added {
             self.check_parent(name, &added.clause)?;
         }
@@ -144,7 +146,8 @@ impl DdlExecutor<'_> {
     }
 
     fn parse_alter(&self, sql: &str) -> Result<(Lexed, Vec<AlterAction>), ExecError> {
-        let (text, mode) = (sql.as_bytes(), self.client.settings.mode);
+        let text = sql.as_bytes();
+        let mode = self.client.settings.mode;
         let lexed = Lexed::new(text, mode, self.worker.flavor.get()).map_err(Refusal::syntax)?;
         let actions = match sql::ddl::parse(Cursor::new(text, &lexed.tokens, mode)) {
             Some(Ok(Ddl::AlterTable { actions, .. })) => actions,
@@ -162,16 +165,20 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let (lexed, actions) = self.parse_alter(sql)?;
-        let (database, name) = (Some(table.database.clone()), table.table.clone());
+        let database = Some(table.database.clone());
+        let name = table.table.clone();
         let table = ObjectName { database, name };
-        let (origin, ok) = (self.client.ddl.origin.clone(), self.ok.clone());
+        let origin = self.client.ddl.origin.clone();
+        let ok = self.ok.clone();
         if let Some(own) = &mut self.client.ddl.origin {
             own.statement = Some(sql.to_string());
         }
-        let (text, lexed) = (sql.as_bytes(), &lexed);
+        let text = sql.as_bytes();
+        let lexed = &lexed;
         let run = Run { text, lexed, ..run };
         let done = Box::pin(self.alter_with_foreign_keys(&table, &actions, run)).await;
-        (self.client.ddl.origin, self.ok) = (origin, ok);
+        self.client.ddl.origin = origin;
+        self.ok = ok;
         done
     }
 
@@ -187,7 +194,8 @@ impl DdlExecutor<'_> {
             tables.any(|t| t.name == parent && t.is_copied())
         };
         if let Some((id, r)) = catalog.reshards.iter().find(|(_, r)| moves_parent(r)) {
-            let (object, text) = (parent.to_string(), r.spec.text.clone());
+            let object = parent.to_string();
+            let text = r.spec.text.clone();
             return Err(MetaError::from(Rejected::Resharding(id.0, object, text)).into());
         }
         let checks = self.client.settings.all.get("foreign_key_checks");
@@ -229,7 +237,8 @@ impl DdlExecutor<'_> {
         parent: &TableName,
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let (catalog, mut statements) = (self.worker.catalog(), Vec::new());
+        let catalog = self.worker.catalog();
+        let mut statements = Vec::new();
         for child in catalog.tables.values() {
             let keys = child.definition.foreign_keys.iter();
             for key in keys.filter(|key| key.table == *parent) {

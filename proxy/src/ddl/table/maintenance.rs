@@ -64,7 +64,8 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         let list = TableList::of(run.text, &run.lexed.tokens, names);
         Some(list.ok_or(DdlError::AnalyzeAcrossShards)?)
     };
-    let (mut all, mut warnings) = (ResultSet::default(), Diagnostics::default());
+    let mut all = ResultSet::default();
+    let mut warnings = Diagnostics::default();
     // Rows for tables that are named after a clause that only the server parses.
     let mut extra_rows = Vec::new();
     for shard in shards {
@@ -225,10 +226,8 @@ mod tests {
 
     #[test]
     fn merged_status_is_that_of_the_worst_shard() {
-        let (healthy, damaged) = (
-            "a status OK, b status OK",
-            "a warning page, a error Corrupt, b status OK",
-        );
+        let healthy = "a status OK, b status OK";
+        let damaged = "a warning page, a error Corrupt, b status OK";
         for (first, second) in [(healthy, damaged), (damaged, healthy), (damaged, damaged)] {
             let mut all = rows(first);
             add_messages(&mut all, rows(second));

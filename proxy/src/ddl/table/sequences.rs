@@ -23,7 +23,8 @@ impl DdlExecutor<'_> {
         (from, to): &(ObjectName, ObjectName),
         run: Run<'_>,
     ) -> Result<bool, ExecError> {
-        let (from, to) = (self.full_name(from)?, self.full_name(to)?);
+        let from = self.full_name(from)?;
+        let to = self.full_name(to)?;
         if self.find(&from).is_some() || self.find(&to).is_some() || from.database != to.database {
             return Ok(false);
         }

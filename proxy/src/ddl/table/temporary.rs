@@ -70,7 +70,8 @@ async fn run_if_temporary<'t>(
     ddl: &Ddl,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let (mut temporary, mut permanent) = (Vec::new(), Vec::new());
+    let mut temporary = Vec::new();
+    let mut permanent = Vec::new();
     for table in tables {
         match definition(s, shard, table).await? {
             Some(_) => temporary.push(table),

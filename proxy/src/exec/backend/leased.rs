@@ -84,14 +84,16 @@ pub(crate) async fn run_request(
     run: Run<'_>,
 ) -> ExecResult {
     check_local_file(s, run)?;
-    (flags.session_values, flags.diagnostics) = (false, false);
+    flags.session_values = false;
+    flags.diagnostics = false;
     // LOAD DATA assigns the variables in its column list.
     let loads = flags.loads && flags.reads_user_variables;
     let writes = std::mem::take(&mut flags.writes_user_variables) || loads;
     let assigned = writes && !flags.stored_code;
     let keeps_id = flags.gives_id && insert_id::stays_unchanged(s, &request, run);
     if keeps_id {
-        (flags.gives_id, flags.last_insert_id) = (false, false);
+        flags.gives_id = false;
+        flags.last_insert_id = false;
     }
     if let Some(pin) = pin {
         // Pin first, or the connection would be released when the response ends.
@@ -195,7 +197,8 @@ pub(crate) async fn exchange(
         s.check_after_error(&[shard]).await;
         return Err(ExecError::Server(err));
     }
-    let (started, pool) = (Instant::now(), s.branches.held(shard)?.lease.pool().clone());
+    let started = Instant::now();
+    let pool = s.branches.held(shard)?.lease.pool().clone();
     let known_effects = options.known_effects;
     options.may_write = !flags.changes_nothing;
     let mut end = relay_on(s, shard, options).await?;
@@ -248,7 +251,8 @@ pub(crate) async fn run_command<T>(
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ShardError> {
-    let (io, info) = (&s.io, &s.client.info);
+    let io = &s.io;
+    let info = &s.client.info;
     let lost = || ShardError::from(AvailabilityError::Disconnected);
     let branch = s.branches.get(shard).ok_or_else(lost)?;
     let login = branch.lease.login();
@@ -331,7 +335,9 @@ async fn acquire_in_order(
     shards: &[ShardId],
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let worker = &s.worker;
+    let client = &s.client;
+    let branches = &mut s.branches;
     let variables = flags.reads_user_variables;
     let acquiring = async {
         for shard in shards {
@@ -382,7 +388,9 @@ pub(crate) async fn send(
     request: &Request,
     (flags, time): (StatementFlags, Option<&str>),
 ) -> Result<Result<(), ErrPacket>, ExecError> {
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let worker = &s.worker;
+    let client = &s.client;
+    let branches = &mut s.branches;
     let variables = flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
     let queued = async {
         let branch = if flags.changes_nothing {
@@ -445,7 +453,8 @@ pub(crate) async fn relay_on(
     let pool = branch.lease.pool().clone();
     let open = branch.open;
     let conn = branch.conn()?;
-    let (thread_id, account) = (conn.thread_id, conn.class.account);
+    let thread_id = conn.thread_id;
+    let account = conn.class.account;
     let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
     let was_victim = lock_waits::was_victim(watch).await;
     let branch = s.branches.held(shard)?;

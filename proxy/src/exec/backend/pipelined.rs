@@ -47,7 +47,8 @@ pub(crate) fn pipeline(
     {
         return None;
     }
-    let (class, settings) = (s.client.class, &s.client.settings.plain);
+    let class = s.client.class;
+    let settings = &s.client.settings.plain;
     let pipeline_for = |account, database| {
         let class = ConnClass { account, ..class };
         let needs = run.plan.reads;
@@ -185,7 +186,8 @@ async fn submit(
                 return Ok(None);
             }
             SlotEvent::Done(end) => {
-                let (took, fastest) = (end.service_us, pipe.fastest_us());
+                let took = end.service_us;
+                let fastest = pipe.fastest_us();
                 let learned = &plan.eligibility;
                 pipe.note_mean(learned.record_pipelined_run(
                     took,

@@ -185,7 +185,8 @@ impl Relay<'_> {
     /// the wait; KILL QUERY cancels the statement but not the output in flight. A client that reads nothing
     /// while others wait for a connection is disconnected sooner.
     async fn flush_to_client(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
-        let (mut remaining, mut since) = (self.io.queued(), Instant::now());
+        let mut remaining = self.io.queued();
+        let mut since = Instant::now();
         loop {
             let flushing = poll_fn(|cx| {
                 if self.must_kill_query(cx)? {
@@ -198,10 +199,12 @@ impl Relay<'_> {
                 Ok(Ok(RelayStep::KillQuery)) => self.kill_query(&pool.login).await?,
                 Ok(flushed) => return flushed.map(drop),
                 Err(_) if self.io.queued() != remaining => {
-                    (remaining, since) = (self.io.queued(), Instant::now());
+                    remaining = self.io.queued();
+                    since = Instant::now();
                 }
                 Err(_) => {
-                    let (idle, has_waiters) = (since.elapsed(), pool.counts().waiting > 0);
+                    let idle = since.elapsed();
+                    let has_waiters = pool.counts().waiting > 0;
                     if has_waiters && idle >= pool.limits().slow_client {
                         tracing::info!(
                             session = self.info.id,

@@ -133,7 +133,8 @@ impl Streams {
         cx: &mut Context<'_>,
         conns: &mut impl ServerConns,
     ) -> Poll<Result<Option<usize>, ExecError>> {
-        let (count, mut waits) = (self.all.len(), false);
+        let count = self.all.len();
+        let mut waits = false;
         for n in (self.last..count).chain(0..self.last) {
             let (shard, stream) = &mut self.all[n];
             if stream.end().is_some() {

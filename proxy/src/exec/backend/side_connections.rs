@@ -62,7 +62,8 @@ impl SideConns {
         // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
         settings.set("lock_wait_timeout", "1");
         let settings = s.worker.intern(settings);
-        let (database, mut leases) = (s.client.database.on_servers(), Vec::new());
+        let database = s.client.database.on_servers();
+        let mut leases = Vec::new();
         for &shard in shards {
             let pool = s.worker.pool(shard)?;
             let mut lease = pool.lease(s.client.class, &settings, database).await?;

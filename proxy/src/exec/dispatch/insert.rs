@@ -106,7 +106,8 @@ async fn execute(
     {
         return Err(errors::ReadError::LastInsertId.into());
     }
-    let (replicated, insert_id) = (route.replicated, route.insert_id);
+    let replicated = route.replicated;
+    let insert_id = route.insert_id;
     let write_of = |s: &Session, parts: Vec<InsertPart>| {
         let each = parts
             .into_iter()
@@ -170,7 +171,8 @@ async fn generate_ids(
     insert: &InsertPlan,
     ids: &RowIds,
 ) -> Result<Vec<u64>, ExecError> {
-    let (mut out, mut given) = (Vec::new(), None);
+    let mut out = Vec::new();
+    let mut given = None;
     // The sequence never goes back, so an id that the column cannot hold must not advance it.
     let last = insert
         .table

@@ -37,10 +37,8 @@ pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_
     if !exists.await.unwrap_or(false) {
         return done;
     }
-    let (object, shard) = (
-        format!("the {kind} {name}"),
-        run.catalog.shard_name(owner).to_string(),
-    );
+    let object = format!("the {kind} {name}");
+    let shard = run.catalog.shard_name(owner).to_string();
     Err(ReadError::OnDefaultShard { object, shard }.into())
 }
 

@@ -89,7 +89,8 @@ pub(crate) async fn choose(
 }
 
 fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
-    let (client, mut out) = (&s.client, Strategies::default());
+    let client = &s.client;
+    let mut out = Strategies::default();
     match client.plan_mode {
         PlanMode::Auto => {}
         PlanMode::Gather => return Strategies::ALL_BUT_GATHER,

@@ -37,7 +37,9 @@ async fn describe_text(
         return Box::pin(describe_text(s, other, true)).await;
     }
     let _using = run.track_catalog_use(s);
-    let (text, lexed, plan) = (run.text, run.lexed, run.plan);
+    let text = run.text;
+    let lexed = run.lexed;
+    let plan = run.plan;
     let Some(shard) = metadata_shard(s, run)? else {
         return Ok(None);
     };
@@ -183,7 +185,9 @@ async fn prepare_on(
         return Ok((*p).clone());
     }
     let variables = plan.flags.reads_user_variables;
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let worker = &s.worker;
+    let client = &s.client;
+    let branches = &mut s.branches;
     // A server blocks here on a table that another session is altering or has locked.
     let preparing = async {
         let branch = branches

@@ -59,7 +59,8 @@ impl Session {
         if !is_slow || running.is_logged.is_some() {
             return;
         }
-        let (recorder, registry) = (&self.worker.recorder, &self.worker.shared.registry);
+        let recorder = &self.worker.recorder;
+        let registry = &self.worker.shared.registry;
         let is_kept = recorder.has_room(recorder.now_ms(registry) / 1_000);
         let plan = if is_kept && run.text.len() <= EXPLAIN_BYTES_MAX {
             self.plan_lines(run)
@@ -67,13 +68,15 @@ impl Session {
             Vec::new()
         };
         if let Some(running) = &mut self.client.statement.running {
-            (running.is_logged, running.plan) = (Some(is_kept), plan);
+            running.is_logged = Some(is_kept);
+            running.plan = plan;
         }
     }
 
     /// Returns the plan as EXPLAIN SHARD shows it, with literals masked.
     fn plan_lines(&self, run: Run<'_>) -> Vec<(String, String)> {
-        let (mode, flavor) = (self.client.settings.mode, self.worker.flavor.get());
+        let mode = self.client.settings.mode;
+        let flavor = self.worker.flavor.get();
         let mut cx = run.route_context(self);
         cx.session.choice = self.client.statement.choice;
         let lines = explain(run.plan, &cx, None);

@@ -45,7 +45,8 @@ fn is_plain_read(plan: &PlannedStatement) -> bool {
 
 /// Returns true in autocommit mode or a READ ONLY transaction, if nothing ties the session to primaries.
 fn session_allows(s: &Session) -> bool {
-    let (branches, client) = (&s.branches, &s.client);
+    let branches = &s.branches;
+    let client = &s.client;
     let is_read_only = match branches.transaction.open() {
         None => client.settings.autocommit && branches.are_unused(),
         Some(open) => {
@@ -111,7 +112,8 @@ pub(super) fn begin(s: &mut Session, run: Run<'_>) -> Option<ReplicaRead> {
         count(&s.worker.shared.metrics.replica_fallbacks);
         return None;
     }
-    let (epoch, last_write) = (run.catalog.epoch, s.client.reads.last_write);
+    let epoch = run.catalog.epoch;
+    let last_write = s.client.reads.last_write;
     let is_any = chosen == ReadPreference::Any;
     s.client.statement.replica_demand = s.worker.replica_demand(epoch, last_write, is_any);
     Some(ReplicaRead {

@@ -30,7 +30,8 @@ pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
     if !is_refused {
         return Ok(None);
     }
-    let (database, flavor) = (s.client.database.name(), s.worker.flavor.get());
+    let database = s.client.database.name();
+    let flavor = s.worker.flavor.get();
     let names = called((run.text, &run.lexed.tokens), database, flavor);
     let Some(names) = names.filter(|names| !names.is_empty()) else {
         return Ok(None);
@@ -56,7 +57,8 @@ async fn classify_calls(
     functions: Vec<TableName>,
 ) -> Result<StoredCalls, ExecError> {
     let mut pending = Vec::from_iter(functions.into_iter().map(|f| ("FUNCTION", f)));
-    let (mut allowed, mut seen) = (StoredCalls::PerRow, BTreeSet::new());
+    let mut allowed = StoredCalls::PerRow;
+    let mut seen = BTreeSet::new();
     while let Some((kind, name)) = pending.pop() {
         if !seen.insert((kind, name.clone())) {
             continue;

@@ -214,10 +214,8 @@ async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), Exec
         return Ok(());
     }
     for table in &route.staged.targets {
-        let (shard, name) = (
-            shard_with(table, route.gather.gather_shard),
-            table.name.quoted(),
-        );
+        let shard = shard_with(table, route.gather.gather_shard);
+        let name = table.name.quoted();
         let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;

@@ -90,7 +90,8 @@ async fn expected_rows(
     route: &KeyLockRoute,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
-    let (isolation, time) = (isolation_variable(s), time_of(s, run));
+    let isolation = isolation_variable(s);
+    let time = time_of(s, run);
     run_steps(s, None, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);
         if !sources.try_acquire(&route.shards).await {

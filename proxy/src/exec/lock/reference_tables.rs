@@ -24,7 +24,8 @@ pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Ex
 
 async fn lock(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
     scatter::send(s, shards, run).await?;
-    let (watch, mut failed) = (s.watch_lock_waits(), None);
+    let watch = s.watch_lock_waits();
+    let mut failed = None;
     let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
     for &shard in shards {
         let options = RelayOptions {

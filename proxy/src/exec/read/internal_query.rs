@@ -42,7 +42,8 @@ pub(crate) async fn run_in_format<T>(
     let Plan::Query(f) = &plan.plan else {
         return None;
     };
-    let (mut list, mut long) = (ParamList::default(), Vec::new());
+    let mut list = ParamList::default();
+    let mut long = Vec::new();
     if let Some(all) = run.bound {
         for n in params {
             all.copy_param(*n, &mut list, &mut long);

@@ -56,7 +56,9 @@ async fn relay_rows(
         row_count: Some(-1),
         ..Default::default()
     };
-    let (mut rows, mut warnings, last) = (0, 0u16, shards.len() - 1);
+    let mut rows = 0;
+    let mut warnings = 0u16;
+    let last = shards.len() - 1;
     let mut columns: Option<Rc<[u8]>> = None;
     for (i, &shard) in shards.iter().enumerate() {
         let part = match i {

@@ -13,7 +13,8 @@ use sql::splice::Splices;
 impl Execute for SubqueriesRoute {
     /// Evaluates the subqueries, and runs the statement with their values.
     async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        let (mut inputs, mut splices) = (Inputs::new(run, tree.run_query), Splices::default());
+        let mut inputs = Inputs::new(run, tree.run_query);
+        let mut splices = Splices::default();
         let args = run.route_context(s).args;
         for subquery in &self.aggregates {
             let rows: InputRows = inputs.collect(s, "subquery", &subquery.input).await?;

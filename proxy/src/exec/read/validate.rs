@@ -31,7 +31,8 @@ pub(crate) async fn check(
     };
     let flags = run.plan.flags;
     leased::acquire_all(s, shards, flags).await?;
-    let (worker, client) = (&s.worker, &s.client);
+    let worker = &s.worker;
+    let client = &s.client;
     let variables = flags.reads_user_variables;
     let acquiring = s.branches.acquire_to_read(worker, client, shard, variables);
     cancellable(worker, &s.io, &client.info, acquiring).await??;

@@ -247,7 +247,9 @@ fn datetime_of_text(cell: &[u8]) -> Option<i128> {
 /// Parses `HH:MM:SS[.f]` into microseconds. The hours are unbounded.
 fn parse_clock_time(text: &[u8]) -> Option<i128> {
     let mut parts = text.split(|b| *b == b':');
-    let (hours, minutes, seconds) = (parts.next()?, parts.next()?, parts.next()?);
+    let hours = parts.next()?;
+    let minutes = parts.next()?;
+    let seconds = parts.next()?;
     let mut seconds = seconds.splitn(2, |b| *b == b'.');
     let whole_seconds = parse_int(seconds.next()?)?;
     let micros = match seconds.next() {

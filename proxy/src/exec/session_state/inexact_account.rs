@@ -57,7 +57,8 @@ fn lenient_shards(
     s: &mut Session,
     run: Run<'_>,
 ) -> Result<Vec<(ShardId, &'static str)>, ExecError> {
-    let (grants, mut shards) = (s.client.privileges(run.catalog)?, Vec::new());
+    let grants = s.client.privileges(run.catalog)?;
+    let mut shards = Vec::new();
     if grants.is_superuser() {
         return Ok(shards);
     }
@@ -83,7 +84,8 @@ async fn refuse_invoker(
     why: &'static str,
 ) -> Result<(), ExecError> {
     // A query on a held connection would replace its diagnostics.
-    let (pool, settings) = (s.worker.pool(shard)?, &s.client.settings.plain);
+    let pool = s.worker.pool(shard)?;
+    let settings = &s.client.settings.plain;
     let mut lease = pool.lease(s.client.class, settings, None).await?;
     if lease.conn()?.runs_as_invoker(object).await? {
         let object = object.to_string();

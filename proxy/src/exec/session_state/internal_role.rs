@@ -28,7 +28,8 @@ pub(crate) fn has_internal_steps(operator: &Operator, run: Run<'_>) -> bool {
 /// Returns the role that the statement's internal steps need. `None` if the user's own privileges suffice, or
 /// if the proxy cannot prove that they allow the statement; the shards then decide.
 pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<String>, ExecError> {
-    let (plan, client) = (run.plan, &s.client);
+    let plan = run.plan;
+    let client = &s.client;
     if !client.user.is_catalog_user() || client.settings.all.get(ACTIVE_ROLE).is_some() {
         return Ok(None);
     }
@@ -75,7 +76,8 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
 async fn may_read_view(s: &Session, view: &Table, run: Run<'_>) -> Result<bool, ExecError> {
     let shard = view.defining_shard(run.catalog);
     let pool = s.worker.pool(shard.ok_or_else(router::plan::no_shards)?)?;
-    let (settings, database) = (&s.client.settings.plain, s.client.database.on_servers());
+    let settings = &s.client.settings.plain;
+    let database = s.client.database.on_servers();
     let mut lease = pool.lease(s.client.class, settings, database).await?;
     let conn = lease.conn()?;
     conn.plan_session(settings, database);

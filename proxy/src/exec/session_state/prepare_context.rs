@@ -43,7 +43,8 @@ pub(crate) async fn with_prepare_settings(
         let set = settings.get("sql_mode").map(|m| m.trim_matches('\''));
         set.unwrap_or(&default).to_string()
     };
-    let (now, then) = (s.client.settings.all.clone(), mode(then));
+    let now = s.client.settings.all.clone();
+    let then = mode(then);
     let Some(mode) = mode_for_text(text, &then, &mode(&now)) else {
         return run(s).await;
     };

@@ -54,7 +54,8 @@ pub(crate) async fn sync_variables(
     }
     let all_read = readings.len() == changed.len();
     let is_known = conn.only_variables_changed().await? && all_read;
-    let (mut session, mut on_conn) = ((*s.client.settings.all).clone(), (*conn.settings).clone());
+    let mut session = (*s.client.settings.all).clone();
+    let mut on_conn = (*conn.settings).clone();
     for (name, value) in &readings {
         if is_initial_value(name, value, &session, conn.tracks_all_variables()) {
             continue;

@@ -51,7 +51,8 @@ pub(crate) async fn sync_from(
     names: &[String],
 ) -> Result<(), ExecError> {
     let readings = user_variables(conn, names).await?;
-    let (mut session, mut on_conn) = ((*client.settings.all).clone(), (*conn.settings).clone());
+    let mut session = (*client.settings.all).clone();
+    let mut on_conn = (*conn.settings).clone();
     for (name, value) in &readings {
         on_conn.set(name, value);
         if value != "NULL" || session.get(name).is_some() {
@@ -83,7 +84,8 @@ pub(crate) async fn sync_all(s: &mut Session, shard: ShardId) -> Result<(), Exec
 /// Records the values for both the session and the connection. If they exceed the session's size limit, they
 /// stay on the connection, which is pinned.
 fn store(s: &mut Session, shard: ShardId, readings: Vec<VariableValue>) -> Result<(), ExecError> {
-    let (mut session, mut changed) = ((*s.client.settings.all).clone(), false);
+    let mut session = (*s.client.settings.all).clone();
+    let mut changed = false;
     // A statement that uses no variables runs without them, so a NULL left by an earlier session is not a
     // value.
     let previous = s.branches.held(shard)?.conn()?.settings.clone();

@@ -31,7 +31,8 @@ pub(super) async fn run(
     run: Run<'_>,
 ) -> Result<(), ExecError> {
     // Read all values into a derived table first: one may use the old value of another variable.
-    let (mut text, mut into) = (b"SELECT * ".to_vec(), Vec::new());
+    let mut text = b"SELECT * ".to_vec();
+    let mut into = Vec::new();
     let mut values = Vec::new();
     let whole = sql::splice::without_version_delimiters(run.text, &run.lexed.tokens);
     for a in list {

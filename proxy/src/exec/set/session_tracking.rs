@@ -70,7 +70,8 @@ pub(super) async fn report(
         return Ok(Vec::new());
     }
     let mariadb = s.worker.flavor.get().mariadb;
-    let (mut known, mut others) = (Vec::new(), Vec::new());
+    let mut known = Vec::new();
+    let mut others = Vec::new();
     let settings = &s.client.settings;
     let names = list.iter().flat_map(|a| assigned(a, mariadb));
     for name in names.filter(|n| settings.tracking.has(n.as_bytes())) {

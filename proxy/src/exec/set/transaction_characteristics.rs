@@ -35,7 +35,8 @@ pub(super) fn take_next(
             Ok(())
         };
     }
-    let (mut next, set) = (s.branches.next.take().unwrap_or_default(), after.clone());
+    let mut next = s.branches.next.take().unwrap_or_default();
+    let set = after.clone();
     for a in list {
         if let SetTarget::Transaction {
             isolation,

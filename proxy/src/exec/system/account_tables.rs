@@ -26,7 +26,8 @@ pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -
 /// Returns the rows of a table of `information_schema`, which shows other accounts only to a user who may
 /// read the grant tables.
 fn privilege_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
-    let (own, from_config) = (s.client.user.account(), &s.worker.shared.users);
+    let own = s.client.user.account();
+    let from_config = &s.worker.shared.users;
     let grants = s.client.privileges(catalog).unwrap_or_default();
     let sees_all = grants.on_database("mysql").has(Privilege::Select);
     let superusers = from_config.config_user_names();
@@ -43,7 +44,8 @@ fn privilege_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
 
 /// Returns the rows of a table of the `mysql` schema.
 fn grant_table_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
-    let (mut rows, from_config) = (Vec::new(), &s.worker.shared.users);
+    let mut rows = Vec::new();
+    let from_config = &s.worker.shared.users;
     if table == Accounts::Users {
         let all = PrivilegeSet::ALL.with(Privilege::GrantOption.into());
         rows.extend(
@@ -57,7 +59,8 @@ fn grant_table_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row>
         .iter()
         .filter(|(key, _)| !from_config.is_config_user(key))
     {
-        let (account, grants) = (user.name(key), user.grants());
+        let account = user.name(key);
+        let grants = user.grants();
         match table {
             Accounts::Users => rows.push(user_row(&account, grants.global(), Some(user))),
             Accounts::RolesMapping | Accounts::RoleEdges => {
@@ -108,7 +111,8 @@ fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> Str
     if !rows.is_empty() {
         return Vec::from_iter(rows.into_iter().map(query)).join(" UNION ALL ");
     }
-    let (nobody, nothing) = (UserName::new("", None), PrivilegeSet::default());
+    let nobody = UserName::new("", None);
+    let nothing = PrivilegeSet::default();
     let columns = match table {
         _ if lists_privileges => {
             privilege_tables::privilege_row(table, (&nobody, &GrantLevel::Global), "", false)
@@ -159,7 +163,8 @@ fn grant_row(
         _ => p.column().to_string(),
     };
     let list = Vec::from_iter(granted.iter().map(member)).join(",");
-    let (grantor, time) = (("Grantor", ""), ("Timestamp", "0000-00-00 00:00:00"));
+    let grantor = ("Grantor", "");
+    let time = ("Timestamp", "0000-00-00 00:00:00");
     out.extend(match table {
         Accounts::Tables => row(&[
             ("Table_name", name),

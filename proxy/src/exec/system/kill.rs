@@ -44,7 +44,8 @@ fn remote_result(id: u64, replies: PeerReplies<KillOutcome>) -> Result<KillOutco
         };
     };
     result.map_err(|why| {
-        let (proxy, why) = (proxy.name, why.to_string());
+        let proxy = proxy.name;
+        let why = why.to_string();
         SessionError::ProxyUnreachable { id, proxy, why }.into()
     })
 }

@@ -60,7 +60,8 @@ async fn table_query(
     };
     if let Some((privilege, advice)) = empty {
         if !s.client.has_global(run.catalog, privilege) {
-            let (privilege, what) = (privilege.name(), format!("reading {table}").to_lowercase());
+            let privilege = privilege.name();
+            let what = format!("reading {table}").to_lowercase();
             return Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into());
         }
         let text = format!("{table} is empty, because each shard has its own; {advice}");
@@ -93,7 +94,8 @@ async fn columns_of(
         lease.conn()?.column_definitions(&table.quoted()).await
     };
     let rows = s.cancellable(querying).await??;
-    let (query, flavor) = ((run.text, &run.lexed.tokens[..]), s.worker.flavor.get());
+    let query = (run.text, &run.lexed.tokens[..]);
+    let flavor = s.worker.flavor.get();
     let column = |row: &Vec<String>| {
         let kind = match row.get(1)? {
             t if t.contains("int") || t.starts_with("decimal") => ColumnKind::Number,

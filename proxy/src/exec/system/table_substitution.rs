@@ -26,7 +26,8 @@ pub(crate) fn substitute_tables(substitutions: Vec<Substitution<'_>>, run: Run<'
         let Some([first, .., last] | [first @ last]) = tokens else {
             continue;
         };
-        let (alias, rows) = (quote_name(substitution.name), substitution.rows);
+        let alias = quote_name(substitution.name);
+        let rows = substitution.rows;
         let with = match substitution.role {
             NameRole::ColumnQualifier => alias,
             NameRole::Aliased => format!("({rows})"),

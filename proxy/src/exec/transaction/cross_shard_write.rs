@@ -219,7 +219,9 @@ async fn send(
     (write, implicit): (&Write, bool),
     parts: Range<usize>,
 ) -> Result<(usize, Option<ErrPacket>), ExecError> {
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let worker = &s.worker;
+    let client = &s.client;
+    let branches = &mut s.branches;
     let sending = async {
         // Acquire all connections first: a write that one shard refuses must not have started on another.
         if parts.start == 0 {
@@ -282,7 +284,8 @@ async fn run_parallel(
 ) -> Result<Option<ErrPacket>, ExecError> {
     let (sent, mut failed) = send(s, (write, implicit), responses.len()..end).await?;
     let sent = &write.parts[responses.len()..sent];
-    let (watch, mut first_row) = (s.watch_lock_waits(), None);
+    let watch = s.watch_lock_waits();
+    let mut first_row = None;
     for (shard, _) in sent {
         let branch = s.branches.held(*shard)?;
         let login = branch.lease.login();
@@ -302,7 +305,8 @@ async fn run_parallel(
                     // A single server would have stopped at the first failing row.
                     let is_first = row.is_some_and(|row| first_row.is_some_and(|f| row < f));
                     if failed.is_none() || is_first {
-                        (failed, first_row) = (Some(err.clone()), row);
+                        failed = Some(err.clone());
+                        first_row = row;
                     }
                 }
                 responses.push(response);
@@ -328,7 +332,8 @@ async fn run_parts(
     write: &Write,
     implicit: bool,
 ) -> Result<WriteResult, ExecError> {
-    let (all, mut responses) = (write.parts.len(), Vec::new());
+    let all = write.parts.len();
+    let mut responses = Vec::new();
     // Sessions queue for a reference row on the first shard, holding no locks elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };
     let mut failed = run_parallel(s, (write, implicit), ahead, &mut responses).await?;
@@ -524,7 +529,8 @@ pub(crate) fn add_info(a: &[u8], b: &[u8]) -> Vec<u8> {
     if a.is_empty() {
         return b.to_vec();
     }
-    let (a, b) = (String::from_utf8_lossy(a), String::from_utf8_lossy(b));
+    let a = String::from_utf8_lossy(a);
+    let b = String::from_utf8_lossy(b);
     let mut numbers = b
         .split(|c: char| !c.is_ascii_digit())
         .filter(|s| !s.is_empty());

@@ -103,7 +103,8 @@ fn rows_moved_error(names: &[TableName], why: String) -> ExecError {
 
 /// Returns the statement's tables whose rows can move. A cross-shard view counts as all tables.
 fn sharded_tables(run: Run<'_>) -> (TableBits, SmallVec<[TableName; 2]>) {
-    let (mut bits, mut names) = (TableBits::default(), SmallVec::new());
+    let mut bits = TableBits::default();
+    let mut names = SmallVec::new();
     let named = run.plan.tables.iter();
     for table in named.filter_map(|name| run.catalog.tables.get(name)) {
         if table.is_view() {

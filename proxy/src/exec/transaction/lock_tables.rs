@@ -74,10 +74,8 @@ fn check_names(s: &Session, lock: &LockTables) -> Result<(), ExecError> {
 /// Chooses the account for the locks. Only the locking connection can alter a locked table, so a user with
 /// DDL privileges takes WRITE locks with the DDL account.
 fn account_for(s: &Session, run: Run<'_>) -> AccountId {
-    let (privileges, usual) = (
-        s.client.privileges(run.catalog).unwrap_or_default(),
-        s.client.class.account,
-    );
+    let privileges = s.client.privileges(run.catalog).unwrap_or_default();
+    let usual = s.client.class.account;
     let writes = run.has_word(b"WRITE");
     if writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
         usual.ddl()

@@ -35,7 +35,8 @@ pub(crate) async fn check(
         calls.into_iter().map(qualify).collect::<Vec<_>>()
     };
     let mut pending = in_database(&current, called(text, tokens));
-    let (mut seen, worker) = (BTreeSet::new(), s.worker.clone());
+    let mut seen = BTreeSet::new();
+    let worker = s.worker.clone();
     let mut conn = None;
     while let Some((database, name)) = pending.pop() {
         if !seen.insert((database.clone(), name.clone())) {

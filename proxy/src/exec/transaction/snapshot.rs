@@ -74,7 +74,8 @@ impl Unbegun {
     }
 
     fn install(self, branches: &mut Branches) {
-        (branches.transaction, branches.next) = (Transaction::Open(self.open), self.next);
+        branches.transaction = Transaction::Open(self.open);
+        branches.next = self.next;
     }
 }
 
@@ -170,7 +171,8 @@ pub(crate) fn is_autocommit_read(s: &Session, f: &QueryPlan) -> bool {
 
 /// Returns true if the statement takes the first snapshots of a client's REPEATABLE READ transaction.
 fn is_first_read(s: &Session) -> bool {
-    let (branches, chosen) = (&s.branches, &s.client.transactions);
+    let branches = &s.branches;
+    let chosen = &s.client.transactions;
     let is_usable = match &branches.transaction {
         Transaction::Idle => !s.client.settings.autocommit,
         Transaction::Open(open) => !open.is_hidden,
@@ -291,7 +293,9 @@ async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     let mut write_set = s.client.statement.write_set.get_mut().clone();
     write_set.locks_reads = false;
     let s = &mut **s.with_write_set(write_set);
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let worker = &s.worker;
+    let client = &s.client;
+    let branches = &mut s.branches;
     let acquiring = async {
         branches.warm_pools(worker, client, shards).await;
         for shard in shards {

@@ -40,9 +40,11 @@ impl Shared {
         &self,
         request: ThreadClientsRequest,
     ) -> Vec<(ThreadAddress, LockClient)> {
-        let (wanted, now_ms) = (BTreeSet::from_iter(request.threads), self.registry.now_ms());
+        let wanted = BTreeSet::from_iter(request.threads);
+        let now_ms = self.registry.now_ms();
         let client = |thread: std::sync::Arc<shard::PooledThread>| {
-            let (server, id) = (thread.login.address(), thread.id.into());
+            let server = thread.login.address();
+            let id = thread.id.into();
             let found = wanted.get(&ThreadAddress { server, id })?;
             let session = self.registry.get(thread.session()?)?;
             Some((

@@ -37,10 +37,8 @@ impl Branches {
         let Some(replica) = client.replica_for(worker, shard) else {
             return;
         };
-        let (started, using) = (
-            Instant::now(),
-            worker.use_primary(Some(shard), &client.info),
-        );
+        let started = Instant::now();
+        let using = worker.use_primary(Some(shard), &client.info);
         let leased = self.lease((worker, client), (shard, &replica.pool), wanted);
         let leased = leased.await;
         client.statement.waited_since(started);

@@ -44,7 +44,8 @@ impl CopyStream {
             return Ok(());
         };
         let roles = (Role::RepairRead, Role::RepairWrite);
-        let (mut stream, mut guards) = (Self::new(*source, shared.clone(), roles), Vec::new());
+        let mut stream = Self::new(*source, shared.clone(), roles);
+        let mut guards = Vec::new();
         stream.verb = verb;
         for other in streams.values() {
             guards.push(other.step_lock.lock().await);
@@ -130,7 +131,8 @@ impl CopyStream {
         source: ShardId,
         (condition, read): (&str, Read),
     ) -> Result<Option<u64>, ReshardError> {
-        let (shared, serving) = (&self.shared, &self.shared.serving(table));
+        let shared = &self.shared;
+        let serving = &self.shared.serving(table);
         let conn = self.readers.on(source).await?;
         let from = match (&table.conversion, read) {
             (None, Read::Snapshot) => format!("{serving} WHERE {condition}"),

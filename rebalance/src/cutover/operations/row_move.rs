@@ -36,7 +36,8 @@ impl Cutover<'_> {
     /// Does what need not wait until statements are buffered. Fails if the rows have become too many to move
     /// within `pause`.
     pub(crate) async fn prepare_row_move(&mut self, pause: Duration) -> Result<(), ReshardError> {
-        let (plan, checkpoint) = (self.plan, self.shared.checkpoint);
+        let plan = self.plan;
+        let checkpoint = self.shared.checkpoint;
         let catalog = self.servers.meta.watch().borrow().clone();
         let prepared = run_on_all(&mut self.conns, |shard, conn| {
             prepare_on(conn, (&catalog, plan, checkpoint), shard)
@@ -45,7 +46,8 @@ impl Cutover<'_> {
         collect_results(prepared.await)?
             .into_values()
             .for_each(|more| size += more);
-        let (rows, needed_ms) = (size.rows, size.pause_ms());
+        let rows = size.rows;
+        let needed_ms = size.pause_ms();
         if u128::from(needed_ms) <= pause.as_millis() {
             return Ok(());
         }
@@ -81,7 +83,9 @@ impl Cutover<'_> {
     /// Moves the rows in one open transaction per shard. `tasks` are the copy streams, which would take the
     /// deletes for changes to copy.
     pub(crate) async fn move_rows(&mut self, tasks: &mut JoinSet<()>) -> Result<(), ReshardError> {
-        let (plan, streams, checkpoint) = (self.plan, self.streams, self.shared.checkpoint);
+        let plan = self.plan;
+        let streams = self.streams;
+        let checkpoint = self.shared.checkpoint;
         let mut guards = Vec::new();
         for stream in streams.values() {
             guards.push(stream.step_lock.lock().await);
@@ -165,7 +169,8 @@ async fn prepare_on(
     let mut size = MoveSize::default();
     for table in &plan.tables {
         if table.sources.contains(&shard) {
-            let (away, serving) = (quoted(&table.away), quoted(&table.name));
+            let away = quoted(&table.away);
+            let serving = quoted(&table.name);
             conn.run(&format!("CREATE TABLE IF NOT EXISTS {away} LIKE {serving}"))
                 .await?;
             conn.run(&format!("DELETE FROM {away}")).await?;
@@ -208,7 +213,9 @@ async fn move_out(
     table: &MovingTable,
     keys: &[String],
 ) -> Result<Checksum, ReshardError> {
-    let (columns, serving, away) = (&table.columns, quoted(&table.name), quoted(&table.away));
+    let columns = &table.columns;
+    let serving = quoted(&table.name);
+    let away = quoted(&table.away);
     for some in keys.chunks(NAMED_MAX) {
         let rows = table.verified_rows(&some.join(" OR "));
         let sql = format!(
@@ -239,7 +246,8 @@ async fn insert_serving_rows(
     table: &MovingTable,
     copy: &str,
 ) -> Result<(), ReshardError> {
-    let (columns, serving) = (&table.columns, quoted(&table.name));
+    let columns = &table.columns;
+    let serving = quoted(&table.name);
     let sql = format!("INSERT INTO {serving} ({columns}) SELECT {columns} FROM {copy}");
     Ok(conn.run(&sql).await.map(drop)?)
 }

@@ -43,10 +43,8 @@ fn decode(weights: &[u8]) -> Option<Vec<(char, Vec<char>)>> {
         let weight = u32::from(*weight);
         char::from_u32(weight + (weight & IMPLICIT_BLOCK))
     };
-    let (mut parts, mut all) = (
-        weights.split(|weight| *weight == SEPARATOR_WEIGHT),
-        Vec::new(),
-    );
+    let mut parts = weights.split(|weight| *weight == SEPARATOR_WEIGHT);
+    let mut all = Vec::new();
     for c in samples() {
         let own = if c == SEPARATOR {
             &[SEPARATOR_WEIGHT]

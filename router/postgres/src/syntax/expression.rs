@@ -33,7 +33,8 @@ impl Parser<'_> {
         }
         let mut rest = self;
         rest.until(|p| p.is_any("OR XOR BETWEEN CASE") || p.is_op(Op::OrOr) || p.is_op(Op::Assign));
-        let (mut conjuncts, mut parts) = (Vec::new(), self);
+        let mut conjuncts = Vec::new();
+        let mut parts = self;
         while rest.is_done() && !parts.is_done() {
             conjuncts.push(parts.until(|p| p.is_any("AND")));
             parts.at += 1;
@@ -251,7 +252,8 @@ impl Parser<'_> {
         } else {
             Some(self.logical("OR")?)
         };
-        let (mut conditions, mut results) = (Vec::new(), Vec::new());
+        let mut conditions = Vec::new();
+        let mut results = Vec::new();
         while self.eat("WHEN") {
             let when = self.logical("OR")?;
             conditions.push(match &subject {
@@ -363,7 +365,8 @@ impl Parser<'_> {
 
     /// Parses the tables of a FROM clause.
     pub(super) fn sources(&mut self) -> Option<Vec<Source>> {
-        let (mut all, mut is_left_join) = (Vec::new(), false);
+        let mut all = Vec::new();
+        let mut is_left_join = false;
         loop {
             let relation = if self.is_op(Op::LParen) {
                 TableFactor::Derived(Box::new(self.group()?.query()?))

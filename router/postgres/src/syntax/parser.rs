@@ -170,7 +170,8 @@ impl<'a> Parser<'a> {
 
     /// Consumes tokens until `is_end` holds outside parentheses, and returns them.
     pub(crate) fn until(&mut self, is_end: impl Fn(&Self) -> bool) -> Range<usize> {
-        let (start, mut depth) = (self.at, 0_usize);
+        let start = self.at;
+        let mut depth = 0_usize;
         while !self.is_done() && (depth > 0 || !is_end(self)) {
             depth = (depth + usize::from(self.is_op(Op::LParen)))
                 .saturating_sub(self.is_op(Op::RParen).into());

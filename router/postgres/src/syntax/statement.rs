@@ -42,7 +42,8 @@ pub fn simple_rows(execution: &Invocation<'_>) -> Option<SimpleRows> {
     p.is_any("INSERT REPLACE").then_some(())?;
     p.insert_head()?;
     (p.eat("VALUES") || p.eat("VALUE")).then_some(())?;
-    let (start, mut rows) = (p.at, Vec::new());
+    let start = p.at;
+    let mut rows = Vec::new();
     loop {
         rows.push(
             p.group()?
@@ -95,7 +96,9 @@ impl Parser<'_> {
             self.at += 1;
         }
         (!self.is_any("DELAYED")).then_some(())?;
-        let (table, mut columns, mut after) = (self.object_name()?, None, *self);
+        let table = self.object_name()?;
+        let mut columns = None;
+        let mut after = *self;
         if let Some(group) = after.group().filter(|group| !group.contains("SELECT")) {
             let name = |mut p: Self| p.column_name().filter(|_| p.is_done());
             columns = Some(group.list().into_iter().map(name).collect::<Option<_>>()?);
@@ -135,7 +138,8 @@ impl Parser<'_> {
             ..Select::default()
         };
         self.expect("SET")?;
-        let (assignments, mut columns) = (self.clause(), Vec::new());
+        let assignments = self.clause();
+        let mut columns = Vec::new();
         for mut assignment in assignments.list() {
             columns.push(assignment.primary()?);
             assignment.eat_op(Op::Eq).then_some(())?;

@@ -77,7 +77,8 @@ fn kind_of(t: TypeName) -> Result<Kind, String> {
         "medium" => Some(0xff_ffff),
         _ => Some(0xffff_ffff),
     };
-    let (max, fraction) = (number(0), number(0) as u32);
+    let max = number(0);
+    let fraction = number(0) as u32;
     Ok(match (t.name.as_str(), large("text"), large("blob")) {
         ("tinyint", ..) => integer(8),
         ("smallint", ..) => integer(16),
@@ -194,13 +195,15 @@ pub(super) fn parse(
     let mut has_check = false;
     while let Some(token) = c.peek() {
         if c.eat_all(&["NOT", "NULL"]) {
-            (column.is_nullable, column.default) = (false, DefaultValue::Unknown);
+            column.is_nullable = false;
+            column.default = DefaultValue::Unknown;
         } else if c.eat("DEFAULT") {
             column.default = default_value(&mut c, &column.kind);
         } else if c.is_word("GENERATED") || c.is_word("AS") {
             return Err(Obstacle(format!("the generated column {name}")));
         } else if c.is_word("CHECK") {
-            let (check, quoted) = (&line[token.range().start..], quote_name(&name));
+            let check = &line[token.range().start..];
+            let quoted = quote_name(&name);
             column.definition = line[start..token.range().start].to_string();
             let is_unsigned = matches!(column.kind, Kind::Integer { min: 0, .. });
             if check == format!("CHECK (json_valid({quoted}))") {

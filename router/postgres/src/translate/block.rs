@@ -130,7 +130,8 @@ impl Translator<'_> {
 
     /// Adds the block's tables to the scope, and returns its FROM and WHERE clauses.
     fn sources_and_filter(&mut self, block: &Select) -> Result<String, Obstacle> {
-        let (mut sql, mut conditions) = (String::new(), Vec::new());
+        let mut sql = String::new();
+        let mut conditions = Vec::new();
         for source in &block.sources {
             let alias = self.new_alias();
             let (relation, mut visible) = match &source.relation {
@@ -270,7 +271,8 @@ impl Translator<'_> {
             (false, true) => Vec::from_iter(items.iter().map(|(_, expr)| expr)),
             (true, false) => Vec::from_iter(&block.group),
         };
-        let (mut grouping, mut out) = (Grouping::default(), Vec::new());
+        let mut grouping = Grouping::default();
+        let mut out = Vec::new();
         for key in keys {
             let key = match key {
                 Expr::Value(value) if is_grouped => self.ordinal(*value, items)?,
@@ -293,7 +295,8 @@ impl Translator<'_> {
             grouping.translated.push(typed.sql.clone());
             out.push(typed);
         }
-        (self.scope().aliases, self.scope().grouping) = (Vec::new(), Some(grouping));
+        self.scope().aliases = Vec::new();
+        self.scope().grouping = Some(grouping);
         Ok(Some(out))
     }
 

@@ -288,7 +288,8 @@ impl Translator<'_> {
 
     /// Translates operands that are compared with each other. Constants take the type of the others.
     fn compared(&mut self, operands: &[&Expr]) -> Result<Vec<Typed>, Obstacle> {
-        let (mut kind, mut all) = (Type::Null, Vec::new());
+        let mut kind = Type::Null;
+        let mut all = Vec::new();
         // A date compares as its midnight on both servers.
         let widened = |kind: &Type| {
             if *kind == Type::Date {
@@ -330,7 +331,8 @@ impl Translator<'_> {
             Typed::identity
         };
         let both = self.compared(&[left, right])?;
-        let (left, right) = (key(&both[0])?, key(&both[1])?);
+        let left = key(&both[0])?;
+        let right = key(&both[1])?;
         if operator.starts_with("IS") {
             // Unlike IS NOT DISTINCT FROM, this can use an index.
             return boolean(format!(
@@ -399,7 +401,8 @@ impl Translator<'_> {
         if matches!((operator, right), ("+" | "-", Expr::Interval(..))) {
             return self.date_add(left, operator, right);
         }
-        let (left, right) = (self.value(left)?, self.value(right)?);
+        let left = self.value(left)?;
+        let right = self.value(right)?;
         let sql = |kind: &str| format!("({}::{kind} {operator} {}::{kind})", left.sql, right.sql);
         let is_double = |kind: &Type| matches!(*kind, Type::Double | Type::SIGNED);
         match (
@@ -452,7 +455,8 @@ impl Translator<'_> {
         &mut self,
         results: &[Expr],
     ) -> Result<(Vec<String>, Type), Obstacle> {
-        let (mut kind, mut all) = (Type::Null, vec![String::new(); results.len()]);
+        let mut kind = Type::Null;
+        let mut all = vec![String::new(); results.len()];
         // String constants come last, because they take the collation of a column.
         for takes_constants in [false, true] {
             let results = results.iter().zip(&mut all);

@@ -86,7 +86,8 @@ impl Translator<'_> {
         let Expr::Interval(amount, unit) = interval else {
             return Err(refused());
         };
-        let (date, amount) = (self.value(date)?, self.value(amount)?);
+        let date = self.value(date)?;
+        let amount = self.value(amount)?;
         let sql = format!(
             "shardwright_sys.in_calendar({} {sign} {}::int * interval '1 {unit}')",
             date.sql, amount.sql
@@ -176,7 +177,8 @@ impl Translator<'_> {
             [argument] => self.value(argument)?,
             _ => return Err(unsupported(name)),
         };
-        let (sql, distinct) = (&argument.sql, if is_distinct { "DISTINCT " } else { "" });
+        let sql = &argument.sql;
+        let distinct = if is_distinct { "DISTINCT " } else { "" };
         Ok(match (name, &argument.kind, argument.kind.digits()) {
             ("COUNT", ..) if is_distinct => Typed::new(
                 format!("count(DISTINCT {})", argument.identity()?),

@@ -178,10 +178,8 @@ impl<'a> Translator<'a> {
         }
         // PostgreSQL recognizes a grouped expression only by the same parameters.
         let known = self.bindings.iter().position(|b| *b == binding);
-        let (number, kind) = (
-            known.unwrap_or(self.bindings.len()) + 1,
-            binding.type_name(),
-        );
+        let number = known.unwrap_or(self.bindings.len()) + 1;
+        let kind = binding.type_name();
         if number > PARAMETERS_MAX {
             return Err("so many values".into());
         }

@@ -121,7 +121,8 @@ impl Translator<'_> {
         if table.has_checks {
             return Err("a CHECK constraint".into());
         }
-        let (mut columns, mut values) = (Vec::<&PgColumn>::new(), Vec::new());
+        let mut columns = Vec::<&PgColumn>::new();
+        let mut values = Vec::new();
         for (target, value) in targets.iter().zip(block.item_expressions()) {
             let position = match target {
                 Expr::Column(_, name) => table.position(name),
@@ -170,7 +171,8 @@ impl Translator<'_> {
             .iter()
             .filter(|c| c.is_touched_on_update && !columns.contains(c))
         {
-            let (name, now) = (column.quoted(), self.stored_now(column, None)?);
+            let name = column.quoted();
+            let now = self.stored_now(column, None)?;
             assignments.push(format!(
                 "{name} = CASE WHEN {} THEN {now} ELSE {TARGET}.{name} END",
                 differs(&values)

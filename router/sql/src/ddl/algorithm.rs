@@ -56,11 +56,13 @@ pub struct AlterClauses {
 impl AlterClauses {
     /// Parses a statement from its start; `None` if it is neither ALTER TABLE nor CREATE INDEX.
     pub fn of(start: Cursor<'_>) -> Option<AlterClauses> {
-        let (mut c, mut out) = (start, AlterClauses::default());
+        let mut c = start;
+        let mut out = AlterClauses::default();
         out.is_create_index = c.eat_one(&["ALTER", "CREATE"])? == "CREATE";
         let online = c.position();
         if c.eat("ONLINE") {
-            (out.online, out.lock) = (Some(online..c.end_of_last()), Some("NONE"));
+            out.online = Some(online..c.end_of_last());
+            out.lock = Some("NONE");
         }
         while !c.eat(if out.is_create_index { "ON" } else { "TABLE" }) {
             c.next()?;
@@ -167,7 +169,8 @@ mod tests {
     use crate::{Flavor, LexMode, Lexed};
 
     fn rewritten(text: &str) -> (AlterClauses, String) {
-        let (text, mode) = (text.as_bytes(), LexMode::default());
+        let text = text.as_bytes();
+        let mode = LexMode::default();
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         let clauses = AlterClauses::of(Cursor::new(text, &lexed.tokens, mode)).unwrap();
         let sql = String::from_utf8(clauses.rewrite(text, "p", ("COPY", "SHARED"))).unwrap();

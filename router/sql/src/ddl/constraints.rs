@@ -130,7 +130,8 @@ impl ConstraintClauses {
     }
 
     fn definition(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
-        let (start, mut name) = (c.index, None);
+        let start = c.index;
+        let mut name = None;
         let kinds = ["FOREIGN", "UNIQUE", "PRIMARY", "CHECK"];
         if c.eat("CONSTRAINT") && !kinds.iter().any(|kind| c.is_word(kind)) {
             eat_condition(&mut c);
@@ -173,7 +174,8 @@ impl ConstraintClauses {
             let is_unique = c.eat_all(&["UNIQUE", "KEY"]) || c.eat("UNIQUE");
             let is_primary = c.eat_any(&["KEY", "SERIAL"]);
             if is_unique || is_primary {
-                let (columns, is_unique) = (vec![column.clone()], true);
+                let columns = vec![column.clone()];
+                let is_unique = true;
                 self.indexes.push(DeclaredIndex { columns, is_unique });
             }
             if is_primary || c.eat_all(&["NOT", "NULL"]) || c.eat("AUTO_INCREMENT") {

@@ -87,7 +87,8 @@ fn other_creates() {
 #[test]
 fn trigger_head_is_parsed() {
     let of = |sql: &str| {
-        let (text, mode) = (sql.as_bytes(), LexMode::default());
+        let text = sql.as_bytes();
+        let mode = LexMode::default();
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         let head = trigger(Cursor::new(text, &lexed.tokens, mode))?;
         Some(format!(

@@ -157,7 +157,9 @@ fn opaque(text: &str) -> Option<(String, usize)> {
 
 fn from_base64(text: &str) -> Option<Vec<u8>> {
     const ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let (mut bytes, mut bits, mut count) = (Vec::new(), 0usize, 0);
+    let mut bytes = Vec::new();
+    let mut bits = 0usize;
+    let mut count = 0;
     for byte in text.trim_end_matches('=').bytes() {
         bits = (bits << 6 | ALPHABET.iter().position(|l| *l == byte)?) & 0xffff;
         count += 6;

@@ -17,9 +17,11 @@ impl Outline<'_> {
 
     /// Splits `range` at its top-level ANDs. Returns it unsplit if it has an operator of lower precedence.
     pub fn conjuncts(&self, range: TokenRange) -> Vec<TokenRange> {
-        let (mut out, mut start) = (Vec::new(), range.start);
+        let mut out = Vec::new();
+        let mut start = range.start;
         // a BETWEEN b AND c, CASE WHEN a AND b THEN c END
-        let (mut between, mut cases) = (0u32, 0u32);
+        let mut between = 0u32;
+        let mut cases = 0u32;
         for at in self.top_level(range) {
             if self.is_word(at, &["CASE"]) {
                 cases += 1;

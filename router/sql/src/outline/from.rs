@@ -22,7 +22,9 @@ impl Outline<'_> {
     pub fn join_parts(&self, item: TokenRange) -> FromParts {
         let mut out = FromParts::default();
         // The current part: a table, a condition, or a USING column list.
-        let (mut start, mut in_table, mut in_condition) = (item.start, true, false);
+        let mut start = item.start;
+        let mut in_table = true;
+        let mut in_condition = false;
         for at in self.top_level(item) {
             let is_join = self.is_word(at, &["JOIN", "STRAIGHT_JOIN"]);
             let is_on = self.is_word(at, &["ON"]);
@@ -34,7 +36,9 @@ impl Outline<'_> {
                 end -= 1;
             }
             out.put(TokenRange::new(start, end), in_table, in_condition);
-            (start, in_table, in_condition) = (at + 1, is_join, is_on);
+            start = at + 1;
+            in_table = is_join;
+            in_condition = is_on;
         }
         out.put(TokenRange::new(start, item.end), in_table, in_condition);
         out

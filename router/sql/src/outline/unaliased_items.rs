@@ -15,7 +15,8 @@ impl Outline<'_> {
     /// Returns the items of all SELECTs that certainly have no alias, each with `true` if its SELECT is not
     /// in parentheses.
     pub(crate) fn unaliased_items(&self) -> Vec<(TokenRange, bool)> {
-        let (whole, mut out) = (self.whole(), Vec::new());
+        let whole = self.whole();
+        let mut out = Vec::new();
         let mut enclosing: Vec<TokenRange> = Vec::new();
         for at in whole.start..whole.end {
             enclosing.pop_if(|inside| inside.end == at);
@@ -44,7 +45,8 @@ impl Outline<'_> {
             // A column reference keeps its own name, and `*` has none.
             return false;
         }
-        let (before, last) = (item.end - 2, item.end - 1);
+        let before = item.end - 2;
+        let last = item.end - 1;
         let kind = |at| self.token(at).map(|t| t.kind);
         let could_be_alias = matches!(
             kind(last),

@@ -53,7 +53,9 @@ impl Display for ShardBy {
             }
             ShardBy::Range { columns, parts } => {
                 let part = parts.iter().map(|p| {
-                    let (part, upper, shard) = (name(&p.name), tuple(&p.upper), name(&p.shard));
+                    let part = name(&p.name);
+                    let upper = tuple(&p.upper);
+                    let shard = name(&p.shard);
                     format!("PARTITION {part} VALUES LESS THAN {upper} ON {shard}")
                 });
                 let parts: Vec<_> = part.collect();
@@ -91,7 +93,8 @@ impl Display for Rule {
             f.write_str(" AUTO_INCREMENT PER PROXY")?;
         }
         for key in &self.options.foreign_keys {
-            let (columns, mode) = (names(&key.columns), key.mode.keywords());
+            let columns = names(&key.columns);
+            let mode = key.mode.keywords();
             write!(f, " FOREIGN KEY {columns} {mode}")?;
         }
         for columns in &self.options.trusted_unique {

@@ -117,7 +117,8 @@ fn action(c: &mut Cursor<'_>, verb: &str) -> Result<PartitionAction, ClauseError
         "TRUNCATE" if c.eat("ALL") => PartitionAction::Truncate(None),
         "TRUNCATE" => PartitionAction::Truncate(Some(names(c)?)),
         _ => {
-            let (names, matched) = (names(c)?, c.eat("INTO"));
+            let names = names(c)?;
+            let matched = c.eat("INTO");
             super::require(matched, c, "INTO and the new partitions")?;
             let into = parts(c, definition)?;
             PartitionAction::Reorganize { names, into }

@@ -192,7 +192,8 @@ impl Names {
 
     /// All instances of a block and of its outer blocks.
     fn visible(&self, block: Option<BlockId>) -> Vec<TableInstanceId> {
-        let (mut out, mut next) = (Vec::new(), block);
+        let mut out = Vec::new();
+        let mut next = block;
         while let Some((outer_block, instances, _)) = next.and_then(|b| self.blocks.get(b)) {
             out.extend(instances);
             next = *outer_block;
@@ -237,7 +238,8 @@ impl Names {
         while let Some((outer_block, instances, _)) = next.and_then(|b| self.blocks.get(b)) {
             next = *outer_block;
             let list = nearest.take().unwrap_or(instances);
-            let (yes, maybe) = (found(list, HasColumn::Yes), found(list, HasColumn::Maybe));
+            let yes = found(list, HasColumn::Yes);
+            let maybe = found(list, HasColumn::Maybe);
             match (yes.as_slice(), maybe.is_empty()) {
                 ([_], false) if table.is_none() && self.common.may_contain(&column.value) => {
                     used.extend(yes.iter().chain(&maybe));

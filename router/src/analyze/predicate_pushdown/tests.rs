@@ -44,7 +44,8 @@ fn pushdown_predicates(sql: &str) -> Vec<Vec<String>> {
 }
 
 fn predicates_where(sql: &str, fits: fn(&super::PushdownPredicate) -> bool) -> Vec<Vec<String>> {
-    let (mode, flavor) = (LexMode::default(), Flavor::default());
+    let mode = LexMode::default();
+    let flavor = Flavor::default();
     let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let parsed = sql::parse::parse(sql.as_bytes(), &l.tokens, mode).unwrap();
     let catalog = catalog();

@@ -12,10 +12,8 @@ const BEFORE_TABLE: [&str; 3] = ["QUICK", "INTO", "FROM"];
 impl PrivilegeCollector<'_> {
     /// Collects the privileges of the DML statement that starts at token `start`.
     pub(super) fn dml(&mut self, start: usize) {
-        let (end, rest) = (
-            self.tokens.len(),
-            self.tokens.get(start..).unwrap_or_default(),
-        );
+        let end = self.tokens.len();
+        let rest = self.tokens.get(start..).unwrap_or_default();
         let at_verb = self.cursor(start + sql::parse::verb_at(self.text, rest));
         let mut c = at_verb;
         let verb = c.eat_one(&["INSERT", "REPLACE", "UPDATE", "DELETE"]);
@@ -104,7 +102,8 @@ impl PrivilegeCollector<'_> {
         } else {
             at
         };
-        let (mut c, before) = (self.cursor(start), self.cursor(start.saturating_sub(1)));
+        let mut c = self.cursor(start);
+        let before = self.cursor(start.saturating_sub(1));
         let starts_item =
             before.is_word("SET") || before.is_word("UPDATE") || before.is_op(Op::Comma);
         starts_item && c.object_name().is_some() && (c.is_op(Op::Eq) || c.is_op(Op::Assign))
@@ -118,7 +117,9 @@ impl PrivilegeCollector<'_> {
         };
         let table = self.ctx.catalog.tables.get(&name);
         let columns = table.map_or(&[][..], |t| &t.definition.columns[..]);
-        let (mut is_certain, mut is_possible, mut in_assignments) = (false, false, false);
+        let mut is_certain = false;
+        let mut is_possible = false;
+        let mut in_assignments = false;
         let has_subquery = self.has("SELECT");
         let mut depth = 0usize;
         for at in from..self.tokens.len() {
@@ -131,7 +132,8 @@ impl PrivilegeCollector<'_> {
                     in_assignments = true
                 }
                 _ if depth == 0 && c.is_any(&["WHERE", "ORDER", "RETURNING"]) => {
-                    (in_assignments, is_possible) = (false, true);
+                    in_assignments = false;
+                    is_possible = true;
                     is_certain |= c.is_word("RETURNING") && self.is_op(at + 1, Op::Star);
                 }
                 _ if is_assigned || self.is_op(at + 1, Op::LParen) => {}

@@ -63,7 +63,8 @@ impl RequiredPrivilege {
 
 /// Returns a server's error for a user who lacks a privilege at a level.
 pub fn denied(user: &UserName, privilege: Privilege, level: &GrantLevel) -> ClientError {
-    let (account, privilege) = (user.to_string(), privilege.name());
+    let account = user.to_string();
+    let privilege = privilege.name();
     let error = match level {
         GrantLevel::Global => PrivilegeError::GlobalPrivilegeDenied {
             privilege,

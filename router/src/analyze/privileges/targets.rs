@@ -102,7 +102,8 @@ fn begins_more(c: &Cursor<'_>) -> bool {
 /// Reads the target list of a multi-table DELETE: `a, b.*, d.c`.
 fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
     c.list(|c| {
-        let (mut database, mut name) = (None, c.name()?);
+        let mut database = None;
+        let mut name = c.name()?;
         while c.eat_op(Op::Dot) && !c.eat_op(Op::Star) {
             database = Some(std::mem::replace(&mut name, c.name()?));
         }

@@ -36,7 +36,8 @@ fn may(grants: &[(&str, &str)], sql: &str) -> bool {
         (level, privileges.parse().unwrap())
     };
     let user = Grants::from_iter(grants.iter().map(grant));
-    let (text, mode) = (sql.as_bytes(), LexMode::default());
+    let text = sql.as_bytes();
+    let mode = LexMode::default();
     let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
     let catalog = catalog();
     let ctx = PlanContext {
@@ -269,7 +270,8 @@ fn sql_cache_is_a_function_on_mysql() {
 fn statement_lexed_with_stale_name_case_is_refused() {
     let mut catalog = catalog();
     catalog.lower_case_names = true;
-    let (text, mode) = (b"SELECT * FROM BANK.BANK_T", LexMode::default());
+    let text = b"SELECT * FROM BANK.BANK_T";
+    let mode = LexMode::default();
     let ctx = PlanContext {
         in_virtual_database: false,
         catalog: &catalog,

@@ -183,7 +183,8 @@ fn subquery_conditions_do_not_identify_the_changed_row() {
     let catalog = catalog();
     let table = catalog.table("shop", "people").unwrap();
     let names_row = |sql: &str| {
-        let (mode, flavor) = (sql::LexMode::default(), sql::Flavor::default());
+        let mode = sql::LexMode::default();
+        let flavor = sql::Flavor::default();
         let lexed = sql::Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
         changes_one_row(table, sql.as_bytes(), &lexed.tokens)
     };

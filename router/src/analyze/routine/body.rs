@@ -32,7 +32,8 @@ pub(super) struct RoutineBody {
 impl RoutineBody {
     /// Outlines the tokens from `start` to the end.
     pub(super) fn of(start: Cursor<'_>) -> Self {
-        let (mut body, mut c) = (Self::default(), start);
+        let mut body = Self::default();
+        let mut c = start;
         while c.peek().is_some() {
             if starts_statement(c) {
                 let end = statement_end(c);

@@ -68,7 +68,8 @@ impl RoutineCall {
     /// True if a server may take the called name for that of `id`.
     pub fn may_name(&self, id: &RoutineId) -> bool {
         let is_accented = |c: char| matches!(c, '\u{C0}'..='\u{24F}' | '\u{1E00}'..='\u{212B}');
-        let (called, known) = (self.id.name.table.chars(), id.name.table.chars());
+        let called = self.id.name.table.chars();
+        let known = id.name.table.chars();
         self.id.kind == id.kind
             && self.id.name.database == id.name.database
             && called.clone().count() == known.clone().count()
@@ -84,7 +85,8 @@ pub fn is_called(catalog: &Catalog, flavor: Flavor, id: &RoutineId) -> bool {
         let definition = caller.definition.as_ref();
         let named = definition.filter(|d| d.create.to_lowercase().contains(&id.name.table));
         named.is_some_and(|d| {
-            let (text, mode) = (d.create.as_bytes(), LexMode::from_sql_mode(&d.sql_mode));
+            let text = d.create.as_bytes();
+            let mode = LexMode::from_sql_mode(&d.sql_mode);
             let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
             let all = calls(
                 (text, &tokens),

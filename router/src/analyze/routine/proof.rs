@@ -433,10 +433,8 @@ fn check_confined(
         let Some(other) = &routine.definition else {
             return false;
         };
-        let (text, mode) = (
-            other.create.as_bytes(),
-            LexMode::from_sql_mode(&other.sql_mode),
-        );
+        let text = other.create.as_bytes();
+        let mode = LexMode::from_sql_mode(&other.sql_mode);
         let tokens = Lexed::new(text, mode, ctx.flavor)
             .unwrap_or_default()
             .tokens;

@@ -153,7 +153,8 @@ impl RoutineScope<'_> {
         let c = Cursor::new(self.text, tokens, self.ctx.mode);
         let into = (0..tokens.len()).find_map(|at| into_list(c.at(at)));
         let into = into.unwrap_or_default();
-        let (mut out, mut placeholders) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut placeholders = Vec::new();
         for (at, token) in tokens
             .iter()
             .enumerate()

@@ -100,7 +100,8 @@ mod tests {
         let l = Lexed::new(text, LexMode::default(), Flavor::default()).unwrap();
         let found = find(database, text, &l.tokens).into_iter();
         let shown = found.map(|n| {
-            let (first, last) = (l.tokens[n.tokens.start], l.tokens[n.tokens.end - 1]);
+            let first = l.tokens[n.tokens.start];
+            let last = l.tokens[n.tokens.end - 1];
             let name = &sql[first.start as usize..last.end as usize];
             (name.to_string(), n.role)
         });

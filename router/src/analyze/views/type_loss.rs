@@ -83,7 +83,8 @@ impl TypeLoss {
         if let Some(column) = item.plain_column() {
             let base_column = || {
                 let i = column.instance()?;
-                let (table, name) = (a.instances[i].table()?, &column.name.last()?.value);
+                let table = a.instances[i].table()?;
+                let name = &column.name.last()?.value;
                 let mut columns = table.definition.columns.iter();
                 let at = columns.position(|c| c.name.is_name(name))?;
                 Some(self.is_lost(ctx, table, at))

@@ -13,12 +13,11 @@ impl Args<'_> {
     pub(super) fn clock_range(&self, value: ClockValue) -> Option<(i64, i64)> {
         let now = self.context.now_s?.checked_mul(SECOND_MICROS)?;
         let midnight = |time: i64| time - time.rem_euclid(DAY_MICROS);
-        let (mut low, mut high) = (
-            now.checked_sub(MARGIN_MICROS)?,
-            now.checked_add(MARGIN_MICROS)?,
-        );
+        let mut low = now.checked_sub(MARGIN_MICROS)?;
+        let mut high = now.checked_add(MARGIN_MICROS)?;
         if value.is_date {
-            (low, high) = (midnight(low), midnight(high));
+            low = midnight(low);
+            high = midnight(high);
         }
         let Some((count, unit)) = value.interval else {
             return Some((low, high));

@@ -93,7 +93,8 @@ impl SessionZone {
 /// Parses `+hh:mm` or `-hh:mm` to seconds.
 fn parse_offset(text: &str) -> Option<i32> {
     let (hours, minutes) = text.get(1..)?.split_once(':')?;
-    let (hours, minutes) = (hours.parse::<u8>().ok()?, minutes.parse::<u8>().ok()?);
+    let hours = hours.parse::<u8>().ok()?;
+    let minutes = minutes.parse::<u8>().ok()?;
     let seconds = i32::from(hours) * 3600 + i32::from(minutes) * 60;
     Some(if text.starts_with('-') {
         -seconds

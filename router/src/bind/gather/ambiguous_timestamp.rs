@@ -20,7 +20,8 @@ impl GatherTableRoute {
             return None;
         }
         let name = &self.table.name;
-        let (table, any) = (name.quoted(), any.join(" OR "));
+        let table = name.quoted();
+        let any = any.join(" OR ");
         Some(format!("SELECT 1 FROM {table} WHERE {any} LIMIT 1"))
     }
 }
@@ -29,15 +30,11 @@ impl GatherTableRoute {
 fn is_ambiguous(column: &str) -> String {
     let at = format!("UNIX_TIMESTAMP({})", quote_name(column));
     let local = |shift: &str| format!("FROM_UNIXTIME({at} {shift})");
-    let (before, after) = (
-        local(&format!("- {DAY_SECONDS}")),
-        local(&format!("+ {DAY_SECONDS}")),
-    );
+    let before = local(&format!("- {DAY_SECONDS}"));
+    let after = local(&format!("+ {DAY_SECONDS}"));
     let put_back = format!("(2 * {DAY_SECONDS} - TIMESTAMPDIFF(SECOND, {before}, {after}))");
-    let (earlier, later) = (
-        local(&format!("- {put_back}")),
-        local(&format!("+ {put_back}")),
-    );
+    let earlier = local(&format!("- {put_back}"));
+    let later = local(&format!("+ {put_back}"));
     format!(
         "{at} > {DAY_SECONDS} AND {put_back} > 0 AND {} IN ({earlier}, {later})",
         local("")

@@ -108,7 +108,8 @@ impl GatherRoute {
             Vec::from_iter((0..rows.len()).filter(|n| is_copied(&self.tables[*n].table)));
         while let Some(at) = (0..pending.len()).min_by_key(|at| rows[pending[*at]]) {
             let from = pending.remove(at);
-            let (keys, total) = (rows[from], estimates[from].total.max(1));
+            let keys = rows[from];
+            let total = estimates[from].total.max(1);
             let serves = |i| {
                 self.tables[from]
                     .fetches

@@ -80,7 +80,8 @@ impl TableUses {
 
 impl TableUse {
     fn fetch(&self, args: &Args<'_>, with_session: bool) -> TableFetch {
-        let (mut sent, mut needs_session) = (Vec::new(), false);
+        let mut sent = Vec::new();
+        let mut needs_session = false;
         let mut timestamps = BTreeSet::new();
         for r in &self.pushdown_predicates {
             if let Some(safe) = FilterText::of(r, args) {

@@ -86,7 +86,8 @@ impl LeadingRoute {
     pub fn first_keys(&self, rows: u64) -> String {
         let LeadingPlan { key, table, .. } = &self.plan;
         let table = table.quoted();
-        let (alias, first) = (quote_name(&self.plan.alias), self.plan.first(rows));
+        let alias = quote_name(&self.plan.alias);
+        let first = self.plan.first(rows);
         format!("SELECT {key} FROM {table} AS {alias} {first}")
     }
 }

@@ -22,7 +22,8 @@ impl TableRead<'_> {
     /// Builds the read with the locking clause `lock`. `None` unless the fetch pushes a LIMIT to several
     /// shards.
     pub fn first_rows_read(&self, catalog: &Catalog, lock: &[u8]) -> Option<FirstRowsRead> {
-        let (fetch, name) = (self.fetch, &self.copied.table.name);
+        let fetch = self.fetch;
+        let name = &self.copied.table.name;
         let is_own = fetch.links.is_empty() || fetch.yields_to.is_some();
         let first = fetch.first.as_ref().filter(|_| is_own)?;
         if lock.is_empty() || self.shards.len() < 2 {

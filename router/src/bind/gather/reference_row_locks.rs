@@ -19,7 +19,8 @@ pub struct ReferenceRowLocker<'r> {
 impl<'r> ReferenceRowLocker<'r> {
     /// `None` unless the read is of a reference table and has SKIP LOCKED or locks only the first rows.
     pub fn of(read: &TableRead<'r>, catalog: &Catalog, lock: &'r [u8]) -> Option<Self> {
-        let (copied, name) = (read.copied, &read.copied.table.name);
+        let copied = read.copied;
+        let name = &read.copied.table.name;
         let has_choice = copied.skips_locked() || read.fetch.first.is_some();
         if copied.also_locked_on.is_empty() || !has_choice {
             return None;
@@ -51,8 +52,10 @@ impl<'r> ReferenceRowLocker<'r> {
 
     /// The statement that locks `rows` by primary key on the other shards.
     pub fn by_key(&self, rows: &[String]) -> Vec<u8> {
-        let (list, table) = (self.list(), self.read.copied.table.name.quoted());
-        let (keys, count) = (self.literals.any_of(rows), rows.len());
+        let list = self.list();
+        let table = self.read.copied.table.name.quoted();
+        let keys = self.literals.any_of(rows);
+        let count = rows.len();
         let select =
             format!("SELECT {list} FROM {table} FORCE INDEX (PRIMARY) WHERE {keys} LIMIT {count} ");
         [select.as_bytes(), self.lock].concat()

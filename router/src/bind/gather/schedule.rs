@@ -281,7 +281,8 @@ impl<'r> FetchSchedule<'r> {
             }) {
                 let Some(keys) = keys else { continue };
                 p.estimate = None;
-                let (read, column) = (&mut p.read, &link.to.1);
+                let read = &mut p.read;
+                let column = &link.to.1;
                 let Some(condition) = keys.condition(column) else {
                     read.shards.clear();
                     continue;

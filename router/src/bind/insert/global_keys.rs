@@ -100,7 +100,8 @@ impl InsertPlan {
         args: &Args<'_>,
         (ids, generated): (&RowIds, &[u64]),
     ) -> Result<Vec<KeyedRow>, Refusal> {
-        let (mut generated, id_position) = (generated.iter().copied(), global.keys.id_position());
+        let mut generated = generated.iter().copied();
+        let id_position = global.keys.id_position();
         let keyed = |(row, mut values): (usize, RowValues)| {
             let has_generated_id = ids.rows.get(row) == Some(&RowId::Generated);
             let id = if has_generated_id {

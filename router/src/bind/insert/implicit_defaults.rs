@@ -22,11 +22,9 @@ impl InsertPlan {
         key: &KeyColumn,
         args: &Args<'_>,
     ) -> Result<KeyValue, Unroutable> {
-        let (ignores, non_strict, is_alone) = (
-            self.insert.ignore,
-            args.mode.non_strict,
-            self.row_count() == 1,
-        );
+        let ignores = self.insert.ignore;
+        let non_strict = args.mode.non_strict;
+        let is_alone = self.row_count() == 1;
         let refuses_null = || {
             let column = self.table.definition.column(&key.name);
             column.is_some_and(|c| !c.nullable && !c.data_type.is_empty())

@@ -117,7 +117,8 @@ impl InsertBuilder<'_, '_> {
 
     /// The statement with only this shard's rows, and `id()` wherever an id is generated.
     fn text(&self, mut id: impl FnMut() -> String) -> Vec<u8> {
-        let (text, tokens) = (self.cx.args.text, self.cx.args.tokens);
+        let text = self.cx.args.text;
+        let tokens = self.cx.args.tokens;
         let insert = &self.plan.insert;
         let mut splices = Splices::default();
         if let InsertSource::Set(_) = insert.source {
@@ -231,7 +232,8 @@ impl InsertBuilder<'_, '_> {
     }
 
     fn put_row(&self, row: usize, out: &mut Vec<u8>, id: &mut impl FnMut() -> String) {
-        let (text, tokens) = (self.cx.args.text, self.cx.args.tokens);
+        let text = self.cx.args.text;
+        let tokens = self.cx.args.tokens;
         let Some(r) = self.plan.rows().get(row) else {
             return;
         };

@@ -22,7 +22,8 @@ pub fn check_alter(
         check_sequences(text, tokens)?;
     }
     let has = |word: &[u8]| has_word(text, tokens, word);
-    let (name, is_sharded) = (|| table.name.to_string(), table.sharding().is_some());
+    let name = || table.name.to_string();
+    let is_sharded = table.sharding().is_some();
     let renames = actions
         .iter()
         .any(|a| matches!(a, AlterAction::RenameTo(_)));
@@ -115,7 +116,8 @@ fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<
     let stays = as_ids.is_some_and(|name| name.is_name(column));
     let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
     let used = table.definition.triggers.iter().find(|t| t.uses_id(column));
-    let (table, column) = (table.name.to_string(), column.to_string());
+    let table = table.name.to_string();
+    let column = column.to_string();
     let refused = match used {
         _ if is_id && !stays => DdlError::AlterIdColumn { table, column },
         Some(t) if as_ids.is_some() => {

@@ -47,7 +47,8 @@ impl<'t> TableList<'t> {
         let words = |tokens: &[Token]| Vec::from_iter(tokens.iter().map(|t| &self.text[t.range()]));
         let kept = Vec::from_iter(kept.map(|(_, name)| words(&self.tokens[name.clone()]).concat()));
         let list = kept.join(&b", "[..]);
-        let (before, after) = (words(&self.tokens[..start]), words(&self.tokens[end..]));
+        let before = words(&self.tokens[..start]);
+        let after = words(&self.tokens[end..]);
         [before, vec![&list], after].concat().join(&b' ')
     }
 }

@@ -7,9 +7,11 @@ use sql::{LexMode, Op, Token};
 
 /// Replaces the clauses that the copy would reject regardless of its rows with no-ops.
 pub fn for_validation_table(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec<u8> {
-    let (mut c, mut splices) = (Cursor::new(text, tokens, mode), Splices::default());
+    let mut c = Cursor::new(text, tokens, mode);
+    let mut splices = Splices::default();
     while !c.at_end() {
-        let (start, mut after) = (c.position(), c);
+        let start = c.position();
+        let mut after = c;
         if let Some(replacement) = skip_unsupported_clause(&mut after) {
             splices.replace(start..after.end_of_last(), replacement);
             c = after;

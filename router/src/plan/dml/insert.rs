@@ -205,7 +205,8 @@ fn sharded(
                 .as_ref()
                 .is_some_and(|a| a.column.is_name(&k.name));
             if at.is_none() && !is_auto && !has_default(table, &k.name) {
-                let (column, table) = (k.name.clone(), table.name.to_string());
+                let column = k.name.clone();
+                let table = table.name.to_string();
                 return Err(InsertError::KeyMissing { column, table }.into());
             }
             key.push(at);
@@ -214,7 +215,8 @@ fn sharded(
     } else if let Some(function) = unknown_in_rows(planner, insert) {
         return Err(WriteError::ReferenceFunction { function }.into());
     }
-    let (width, named) = (columns.len(), planner.ctx.catalog.tables.get(&table.name));
+    let width = columns.len();
+    let named = planner.ctx.catalog.tables.get(&table.name);
     Ok(InsertPlan {
         table: table.clone(),
         insert: insert.clone(),
@@ -347,7 +349,8 @@ impl InsertPlan {
     }
 
     fn plan_global_keys(&self, planner: Planner<'_>) -> Result<Option<Box<GlobalInsert>>, Refusal> {
-        let (table, insert) = (&self.table, &self.insert);
+        let table = &self.table;
+        let insert = &self.insert;
         let may_give_id = table
             .sequence_key()
             .is_some_and(|id| may_give(insert, table, id));

@@ -275,7 +275,8 @@ impl Planner<'_> {
         let targets: Vec<&TableName> = staged.targets.iter().map(|t| &t.name).collect();
         if analysis.is_some_and(|a| subquery_reads_target(a, &targets)) {
             let block = "a subquery reads the target table, which MySQL rejects with error 1093";
-            let (why, block) = (why.to_string(), block.to_string());
+            let why = why.to_string();
+            let block = block.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_reopen(None, why)?;
@@ -481,7 +482,8 @@ impl Planner<'_> {
             .for_each(|t| t.fetch_all_columns());
         let is_changed = |table: &TableName| staged.changes_rows_of(table);
         if let Err(block) = self.assign_write_locks(&mut gather, analysis, is_changed) {
-            let (why, block) = (gather.why, block.to_string());
+            let why = gather.why;
+            let block = block.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         Ok(CrossShardPlan {

@@ -80,7 +80,8 @@ pub(crate) fn changed_through(
     planner: Planner<'_>,
     statement: &Statement,
 ) -> Result<Option<UpdatableView>, Refusal> {
-    let (ctx, named) = (planner.ctx, &planner.names.tables);
+    let ctx = planner.ctx;
+    let named = &planner.names.tables;
     let is_it = |t: &&Arc<Table>| is_cross_shard_view(ctx.catalog, t);
     let view = match statement {
         // A temporary table is not among the referenced catalog tables.

@@ -43,9 +43,11 @@ impl OwnerHint {
 
     /// Decodes the key; `None` if the hint does not fit the table's sharding key.
     pub(crate) fn key(&self, table: &Table) -> Option<Vec<KeyValue>> {
-        let (sharding, mut reader) = (table.sharding()?, Reader::new(&self.0));
+        let sharding = table.sharding()?;
+        let mut reader = Reader::new(&self.0);
         let value = |_| {
-            let (kind, bytes) = (reader.u8("type").ok()?, reader.lenenc_bytes("value").ok()?);
+            let kind = reader.u8("type").ok()?;
+            let bytes = reader.lenenc_bytes("value").ok()?;
             let text = || std::str::from_utf8(bytes).ok();
             Some(match kind {
                 b'n' => KeyValue::Number(text()?.parse().ok()?),

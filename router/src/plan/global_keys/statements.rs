@@ -42,7 +42,8 @@ impl GlobalKeys {
         for (at, part) in self.columns.iter().enumerate() {
             let cell = cells.get(at);
             if !cell.is_some_and(|cell| cell.as_ref().is_none_or(|v| part.is_valid(v))) {
-                let (column, table) = (part.column.name.clone(), self.table.name.to_string());
+                let column = part.column.name.clone();
+                let table = self.table.name.to_string();
                 return Err(WriteError::UnreadableKeyValue { column, table }.into());
             }
         }
@@ -85,7 +86,8 @@ impl GlobalKeys {
     /// A locking read of the tracked columns of the rows that have any of these values of these keys.
     pub fn find_rows_by_any(&self, values: &[(&TrackedKey, KeyTuple)]) -> String {
         let each = values.iter().map(|(key, value)| {
-            let (list, source) = (self.select_list(""), self.rows_source(key, &[value]));
+            let list = self.select_list("");
+            let source = self.rows_source(key, &[value]);
             format!("(SELECT {list} {source} LIMIT 1 FOR UPDATE)")
         });
         let all = Vec::from_iter(each).join(" UNION ALL ");
@@ -98,7 +100,8 @@ impl GlobalKeys {
 
     /// Deletes the row with this value of `key`.
     pub fn delete_row(&self, key: &TrackedKey, value: &KeyTuple) -> String {
-        let (table, condition) = (self.table.name.quoted(), self.row_condition(key, &[value]));
+        let table = self.table.name.quoted();
+        let condition = self.row_condition(key, &[value]);
         format!("DELETE FROM {table} WHERE {condition}")
     }
 
@@ -120,10 +123,8 @@ impl GlobalKeys {
         (key, index): (&TrackedKey, &Table),
         entries: &[IndexEntry<'_>],
     ) -> String {
-        let (insert, owner) = (
-            self.insert_entries((key, index), entries),
-            quote_name(OWNER_COLUMN),
-        );
+        let insert = self.insert_entries((key, index), entries);
+        let owner = quote_name(OWNER_COLUMN);
         format!("{insert} ON DUPLICATE KEY UPDATE {owner} = VALUES({owner})")
     }
 
@@ -146,7 +147,8 @@ impl GlobalKeys {
 
     /// Reads the owner of one entry, without locking.
     pub fn read_owner(&self, (key, index): (&TrackedKey, &Table), value: &KeyTuple) -> String {
-        let (owner, table) = (quote_name(OWNER_COLUMN), index.name.quoted());
+        let owner = quote_name(OWNER_COLUMN);
+        let table = index.name.quoted();
         let condition = self.equals(key, &entry_columns(key), value);
         format!("SELECT {owner} FROM {table} WHERE {condition} LIMIT 1")
     }
@@ -158,10 +160,8 @@ impl GlobalKeys {
         values: &[&KeyTuple],
     ) -> String {
         // Only the multi-table syntax takes an index hint, without which a small table is locked in full.
-        let (table, condition) = (
-            index.name.quoted(),
-            self.any_of(key, &entry_columns(key), values),
-        );
+        let table = index.name.quoted();
+        let condition = self.any_of(key, &entry_columns(key), values);
         match values {
             [_] => format!("DELETE FROM {table} WHERE {condition}"),
             _ => format!("DELETE {table} FROM {table} FORCE INDEX (PRIMARY) WHERE {condition}"),
@@ -188,7 +188,8 @@ impl GlobalKeys {
     }
 
     fn rows_source(&self, key: &TrackedKey, values: &[&KeyTuple]) -> String {
-        let (table, index) = (self.table.name.quoted(), quote_name(&key.name));
+        let table = self.table.name.quoted();
+        let index = quote_name(&key.name);
         let condition = self.row_condition(key, values);
         format!("FROM {table} FORCE INDEX ({index}) WHERE {condition}")
     }

@@ -86,7 +86,8 @@ impl Planner<'_> {
             () if is(start, "LOCK") && is(start + 1, "IN") && is(start + 2, "SHARE") => start + 4,
             () => return None,
         };
-        let (mut mode, mut of) = (TokenRange::new(start, at), Vec::new());
+        let mut mode = TokenRange::new(start, at);
+        let mut of = Vec::new();
         while is(at, "OF") && of.is_empty() || self.is_op_at(at, Op::Comma) && !of.is_empty() {
             let name = |at: u32| name_of(self.text, *self.tokens.get(at as usize)?);
             at += 1;
@@ -98,7 +99,8 @@ impl Planner<'_> {
         }
         if self.ctx.flavor.mariadb {
             // MariaDB has no OF: keep it, so that the first shard reports the error before rows are locked.
-            (mode.end, of) = (at, Vec::new());
+            mode.end = at;
+            of = Vec::new();
         }
         let skips = is(at, "SKIP");
         let words = match () {

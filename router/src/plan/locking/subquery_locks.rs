@@ -19,7 +19,8 @@ enum Inside {
 
 /// Adds LOCK IN SHARE MODE to each parenthesized query that reads tables and has no locking clause.
 pub fn with_shared_subqueries(text: &[u8], tokens: &[Token]) -> Vec<u8> {
-    let (mut open, mut splices) = (Vec::new(), Splices::default());
+    let mut open = Vec::new();
+    let mut splices = Splices::default();
     for (at, t) in tokens.iter().enumerate() {
         let is =
             |n: usize, word: &[u8]| tokens.get(at + n).is_some_and(|t| is_word(text, *t, word));

@@ -61,7 +61,8 @@ fn condition(a: &Analysis<'_>, e: &Expr) -> Option<ImpossibleCondition> {
             op: BinaryOperator::Eq,
             right,
         } => {
-            let (left, right) = (source(a.tokens, left)?, source(a.tokens, right)?);
+            let left = source(a.tokens, left)?;
+            let right = source(a.tokens, right)?;
             Some(ImpossibleCondition::IfDifferent(left, right))
         }
         _ => None,

@@ -186,7 +186,8 @@ fn assigned_keys(
     let BlockKind::Update(update) = block.kind else {
         return Some(Vec::new());
     };
-    let (sharding, changed) = (table.sharding()?, changed_columns(update));
+    let sharding = table.sharding()?;
+    let changed = changed_columns(update);
     let mut out = Vec::new();
     for assignment in &block.assignments {
         let column = &assignment.column.last()?.value;

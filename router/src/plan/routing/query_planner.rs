@@ -353,7 +353,8 @@ pub(crate) fn keyed(a: &Analysis<'_>) -> Vec<KeyedTable> {
 }
 
 fn different_shards(left: &TableName, right: &TableName) -> Refusal {
-    let (left, right) = (left.to_string(), right.to_string());
+    let left = left.to_string();
+    let right = right.to_string();
     ReadError::DifferentShards { left, right }.into()
 }
 

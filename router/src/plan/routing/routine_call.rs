@@ -64,7 +64,8 @@ pub(crate) enum ArgumentValue {
 impl Planner<'_> {
     /// Adjusts a plan to the routines in the catalog that the statement calls.
     pub(crate) fn with_routines(self, statement: &Statement, plan: Plan) -> (Plan, CalledRoutines) {
-        let (ctx, mut effects) = (self.ctx, CalledRoutines::default());
+        let ctx = self.ctx;
+        let mut effects = CalledRoutines::default();
         if ctx.catalog.routines.is_empty() || !self.may_call(statement) {
             return (plan, effects);
         }
@@ -171,7 +172,8 @@ impl Planner<'_> {
             } => tables.clone(),
             _ => return Err(not_local(&first.id)),
         };
-        let (mut keyed, mut names) = (Vec::new(), f.tables.clone());
+        let mut keyed = Vec::new();
+        let mut names = f.tables.clone();
         for (call, found) in routed {
             names.extend(found.tables.iter().cloned());
             if let Some(key) = found
@@ -273,7 +275,8 @@ impl Planner<'_> {
             )));
         }
         let negated = c.eat_op(Op::Minus);
-        let (token, first) = (c.index as u32, c.peek()?);
+        let token = c.index as u32;
+        let first = c.peek()?;
         (len == 1 + usize::from(negated)).then_some(())?;
         Some(ArgumentValue::Constant(match first.kind {
             TokenKind::Int | TokenKind::Decimal => ValueSource::Literal { token, negated },

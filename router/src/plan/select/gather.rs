@@ -192,7 +192,9 @@ impl Gather {
     /// Runs the statement on the shard that has its sequences, and only once: no attempt on a prefix of the
     /// leading table is made.
     pub(crate) fn run_on_sequence_shard(&mut self, shard: ShardId) {
-        (self.place, self.uses_sequences, self.leading) = (Some(shard), true, None);
+        self.place = Some(shard);
+        self.uses_sequences = true;
+        self.leading = None;
     }
 }
 
@@ -252,7 +254,8 @@ impl Planner<'_> {
         if flags.locking
             && let Err(block) = self.assign_locks(&mut gather, analysis)
         {
-            let (why, block) = (gather.why, block.to_string());
+            let why = gather.why;
+            let block = block.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         if let Some(a) = analysis.filter(|_| !flags.locking && !self.flags.writes_user_variables) {
@@ -295,7 +298,8 @@ impl Planner<'_> {
         analysis: Option<&Analysis<'_>>,
         why: String,
     ) -> Result<Gather, Refusal> {
-        let (flags, names) = (self.flags, self.names);
+        let flags = self.flags;
+        let names = self.names;
         let searches = match self
             .gather_obstacle()
             .map_or_else(|| self.searches(analysis), Err)
@@ -392,7 +396,8 @@ impl Planner<'_> {
         let tables: Vec<TableName> = self.names.tables.iter().map(|t| t.name.clone()).collect();
         let once = avoid_reopen(self.ctx, (self.text, self.tokens), &tables, added);
         once.map(drop).map_err(|block| {
-            let (why, block) = (why.to_string(), block.to_string());
+            let why = why.to_string();
+            let block = block.to_string();
             ReadError::CannotGather { why, block }.into()
         })
     }

@@ -6,14 +6,17 @@ use crate::analyze::semi_join::SemiJoin;
 /// Returns the two tables of a join that is not co-located, and the change that would co-locate them.
 pub(super) fn of(a: &Analysis<'_>) -> Option<(String, String)> {
     let advice = |link: &SemiJoin| {
-        let ((from, key), (to, column)) = (&link.from, &link.to);
-        let (like, table) = (a.instances[*from].table()?, a.instances[*to].table()?);
+        let (from, key) = &link.from;
+        let (to, column) = &link.to;
+        let like = a.instances[*from].table()?;
+        let table = a.instances[*to].table()?;
         let is_key = |table: &catalog::Table, column: &str| {
             let sharding = table.sharding();
             sharding.is_some_and(|s| s.key.len() == 1 && s.key_index(column).is_some())
         };
         let group = |table: &catalog::Table| table.sharding().map(|s| s.group.id);
-        let (name, other) = (&table.name, &like.name);
+        let name = &table.name;
+        let other = &like.name;
         let change = match (is_key(like, key), is_key(table, column)) {
             _ if table.id == like.id
                 || [like, table]

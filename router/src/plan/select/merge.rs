@@ -247,7 +247,8 @@ impl Planner<'_> {
         } else {
             merge.or_else(|| find()?.whole_groups())
         };
-        let (merge, can_probe) = (merge?, self.can_probe_first(a));
+        let merge = merge?;
+        let can_probe = self.can_probe_first(a);
         let locked = can_probe.then(|| self.locked_clauses(a)).flatten();
         // Only locking shows whether a row is available, so rows must be tried in order, unless any will do.
         let can_skip = locked.is_some() || merge.keys.is_empty();

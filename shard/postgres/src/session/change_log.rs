@@ -39,7 +39,8 @@ impl Session {
     /// shadow table can have the trigger in advance.
     pub(super) async fn start_capture(&mut self, name: &TableName, log: &str) -> Outcome {
         self.begin_as_owner(LOCK_WAIT_S).await?;
-        let (table, log_table) = (self.definition(name).await?, log_name(log));
+        let table = self.definition(name).await?;
+        let log_table = log_name(log);
         let insert = |row: &str| {
             Ok::<_, crate::failure::Failure>(format!(
                 "INSERT INTO {log_table} (key) VALUES ({});",
@@ -55,7 +56,8 @@ impl Session {
             key_values(&table, "NEW")?,
             insert("NEW")?
         );
-        let (table, trigger) = (quote_table(name), quote(log));
+        let table = quote_table(name);
+        let trigger = quote(log);
         let sql = format!(
             "CREATE TABLE IF NOT EXISTS {log_table} (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, \
              key text[]); GRANT SELECT, INSERT, DELETE ON {log_table} TO shardwright_rows; \

@@ -33,7 +33,8 @@ impl Session {
         new: &PgTable,
         alteration: &PgAlteration,
     ) -> Outcome {
-        let (table, mut sql) = (quote_table(&old.name), String::new());
+        let table = quote_table(&old.name);
+        let mut sql = String::new();
         for key in old
             .foreign_keys
             .iter()
@@ -69,11 +70,9 @@ impl Session {
     /// Gives a table with the right columns its indexes, counter and foreign keys, and stores its definition.
     pub(super) async fn complete(&mut self, table: &PgTable) -> Outcome {
         self.define_collations(table).await?;
-        let (name, mut existing, mut sql) = (
-            quote_table(&table.name),
-            self.index_names(&table.name).await?,
-            String::new(),
-        );
+        let name = quote_table(&table.name);
+        let mut existing = self.index_names(&table.name).await?;
+        let mut sql = String::new();
         for index in Index::all(table) {
             if !existing
                 .iter()

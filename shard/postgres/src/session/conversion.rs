@@ -38,7 +38,8 @@ impl Session {
         origins: &[Option<usize>],
     ) -> Outcome {
         let alter = format!("ALTER TABLE {}", quote_table(&new.name));
-        let (mut sql, mut renames) = (String::new(), String::new());
+        let mut sql = String::new();
+        let mut renames = String::new();
         for (n, before) in old.columns.iter().enumerate() {
             match origins
                 .iter()
@@ -56,7 +57,8 @@ impl Session {
         }
         self.backend.run(&(sql + &renames)).await?;
         for (after, origin) in new.columns.iter().zip(origins) {
-            let (name, kind) = (after.quoted(), after.kind.stored_type());
+            let name = after.quoted();
+            let kind = after.kind.stored_type();
             let before = origin.map(|n| PgColumn {
                 name: after.name.clone(),
                 ..old.columns[n].clone()
@@ -115,10 +117,8 @@ impl Session {
         rows: &[PgRow],
         (change, after): (&str, &PgColumn),
     ) -> Outcome<Vec<(Option<usize>, PgRow)>> {
-        let (name, restore) = (
-            TableName::new(&old.name.database, SCRATCH),
-            &self.variables.clone().restore,
-        );
+        let name = TableName::new(&old.name.database, SCRATCH);
+        let restore = &self.variables.clone().restore;
         let lines = String::from_iter(before.iter().map(|column| format!(", {}", line(column))));
         let create = format!(
             "CREATE TEMPORARY TABLE {} ({ROW_NUMBER} INT PRIMARY KEY{lines}) COLLATE={}",
@@ -148,10 +148,8 @@ impl Session {
     }
 
     async fn add_column(&mut self, table: &PgTable, column: &PgColumn) -> Outcome {
-        let (alter, name) = (
-            format!("ALTER TABLE {}", quote_table(&table.name)),
-            column.quoted(),
-        );
+        let alter = format!("ALTER TABLE {}", quote_table(&table.name));
+        let name = column.quoted();
         let mut default = "NULL".to_string();
         if self.has_rows(table, "true").await? {
             if column.default == DefaultValue::Unknown
@@ -174,7 +172,8 @@ impl Session {
                 .next()
                 .map_or(default, |value| literal(&value));
         }
-        let (kind, default) = (column.kind.stored_type(), column.kind.parse_text(&default));
+        let kind = column.kind.stored_type();
+        let default = column.kind.parse_text(&default);
         self.backend
             .run(&format!(
                 "{alter} ADD {name} {kind} DEFAULT {default}; {alter} ALTER {name} DROP DEFAULT"
@@ -214,7 +213,8 @@ impl Session {
         (old, before): (&PgTable, &PgColumn),
         (new, after): (&PgTable, &PgColumn),
     ) -> Outcome {
-        let (table, kind) = (quote_table(&new.name), after.kind.stored_type());
+        let table = quote_table(&new.name);
+        let kind = after.kind.stored_type();
         self.backend
             .run(&format!("ALTER TABLE {table} ADD {SCRATCH} {kind}"))
             .await?;

@@ -52,10 +52,8 @@ impl Session {
         let pid: Option<i32> = c
             .next()
             .and_then(|token| std::str::from_utf8(c.bytes(token)).ok()?.parse().ok());
-        let (pid, function) = (
-            pid.ok_or_else(|| unsupported("this KILL"))?,
-            if ends_session { "terminate" } else { "cancel" },
-        );
+        let pid = pid.ok_or_else(|| unsupported("this KILL"))?;
+        let function = if ends_session { "terminate" } else { "cancel" };
         let sql = format!(
             "{AS_ACCOUNT} SELECT application_name, pg_{function}_backend(pid) FROM pg_stat_activity WHERE \
              pid = {pid}"
@@ -233,10 +231,8 @@ impl Session {
                 let verifier = literal(&postgres_protocol::password::scram_sha_256(
                     password.as_bytes(),
                 ));
-                let (create, name) = (
-                    if_role("NULL", name, format!("CREATE ROLE {}", quote(name))),
-                    quote(name),
-                );
+                let create = if_role("NULL", name, format!("CREATE ROLE {}", quote(name)));
+                let name = quote(name);
                 format!(
                     "{create} ALTER ROLE {name} LOGIN PASSWORD {verifier}; GRANT {roles} TO {name}"
                 )

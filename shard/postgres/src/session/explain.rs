@@ -38,7 +38,8 @@ impl Session {
     }
 
     async fn explain_once(&mut self, request: &Request<'_>, start: usize) -> Outcome<Reply> {
-        let (text, variables) = (&request.text[start..], self.variables.clone());
+        let text = &request.text[start..];
+        let variables = self.variables.clone();
         let lexed =
             Lexed::new(text, variables.settings.mode, self.dialect.flavor).map_err(unsupported)?;
         let arguments = request.arguments(&lexed.tokens, variables.settings.charset)?;
@@ -64,7 +65,8 @@ impl Session {
             Ok(Ok(query)) => ("TRANSLATED", Some(query.clone()), query.sql),
             Ok(Err(insert)) => ("TRANSLATED", None, insert),
             Err(why) => {
-                let (statement, all) = (syntax::parse(&execution), gather::Pushdown::All);
+                let statement = syntax::parse(&execution);
+                let all = gather::Pushdown::All;
                 let gather =
                     gather::plan(&execution, &statement, &plan.tables, all).map_err(unsupported)?;
                 (

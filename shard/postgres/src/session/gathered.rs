@@ -63,7 +63,8 @@ impl Session {
         (attempt, why): (Attempt, Obstacle),
     ) -> Outcome<Reply> {
         let statement = syntax::parse(execution);
-        let (mut pushdown, was_open) = (Pushdown::All, self.backend.is_in_transaction());
+        let mut pushdown = Pushdown::All;
+        let was_open = self.backend.is_in_transaction();
         let targets = loop {
             let gather =
                 gather::plan(execution, &statement, &plan.tables, pushdown).map_err(unsupported)?;
@@ -163,7 +164,8 @@ impl Session {
             self.dialect
                 .create(restore, &table.name, &table.temporary_table(None));
         }
-        let (mut bytes, mut copied) = (0, 0);
+        let mut bytes = 0;
+        let mut copied = 0;
         loop {
             let next = stream.try_next().await?;
             if let Some(row) = &next {
@@ -175,7 +177,8 @@ impl Session {
                 all[position].rows.push((ctid, row));
             }
             if bytes as u64 > GATHER_MIB << 20 {
-                let (shard, why) = (self.login.shard.to_string(), why.0);
+                let shard = self.login.shard.to_string();
+                let why = why.0;
                 return Err(PostgresError::PostgresGatherLimit {
                     shard,
                     mib: GATHER_MIB,
@@ -192,7 +195,8 @@ impl Session {
                 .zip(&gather.tables)
                 .filter(|(_, (_, is_target))| !is_target)
             {
-                let (table, rows) = (&source.table, std::mem::take(&mut source.rows));
+                let table = &source.table;
+                let rows = std::mem::take(&mut source.rows);
                 self.dialect
                     .load(
                         restore,

@@ -223,10 +223,8 @@ impl Session {
     }
 
     async fn create_table(&mut self, create: &CreateTable, text: &[u8]) -> Outcome {
-        let (name, restore) = (
-            self.full_name(&create.table)?,
-            &self.variables.clone().restore,
-        );
+        let name = self.full_name(&create.table)?;
+        let restore = &self.variables.clone().restore;
         if create.query.is_some() {
             return Err(unsupported("CREATE TABLE ... SELECT"));
         }
@@ -272,7 +270,8 @@ impl Session {
             .await?
             .iter()
             .any(|child| child.name != *name);
-        let (table, counter) = (quote_table(name), counter_of(&literal(&quote_table(name))));
+        let table = quote_table(name);
+        let counter = counter_of(&literal(&quote_table(name)));
         // Such a table is truncated only with foreign key checks off, which PostgreSQL honors only in DELETE.
         let verb = if is_referenced {
             "DELETE FROM"

@@ -60,7 +60,8 @@ impl Session {
             self.fixed_time = self.dialect.session().clock().await?.parse().ok().map(utc);
             self.is_clock_changed = false;
         }
-        let (shard, user) = (self.login.shard.clone(), self.login.user.clone());
+        let shard = self.login.shard.clone();
+        let user = self.login.user.clone();
         let context = PlanContext {
             shard,
             user,
@@ -216,7 +217,8 @@ impl Session {
     /// Like [`Self::describe`], for COM_STMT_PREPARE.
     pub(super) async fn describe_text(&mut self, text: &[u8]) -> Outcome<Prepared> {
         self.refresh_variables().await?;
-        let (lexed, variables) = (self.lex(text).await?, self.variables.clone());
+        let lexed = self.lex(text).await?;
+        let variables = self.variables.clone();
         let execution = self.execution(text, &lexed, &[], &variables);
         let mut tables = Vec::new();
         if self.is_manager() {
@@ -283,7 +285,8 @@ impl Session {
             .iter()
             .map(|c| ResultColumn::decode(c))
             .collect::<Result<_, _>>()?;
-        let (mut pins, results) = (Pins::default(), self.variables.results);
+        let mut pins = Pins::default();
+        let results = self.variables.results;
         let translation =
             translate(execution, &statement, &tables).and_then(|(translation, own)| {
                 pins = own;
@@ -310,7 +313,8 @@ impl Session {
         lexed: &Lexed,
         rows: Option<&SimpleRows>,
     ) -> Outcome<Option<Rc<Plan>>> {
-        let (context, epoch) = (self.refresh_variables().await?, self.catalog.borrow().epoch);
+        let context = self.refresh_variables().await?;
+        let epoch = self.catalog.borrow().epoch;
         let mut key = [context.to_le_bytes(), epoch.to_le_bytes()].concat();
         match rows.map(|rows| {
             (
@@ -356,7 +360,9 @@ impl Session {
         let variables = self.variables.clone();
         let arguments = request.arguments(&lexed.tokens, variables.settings.charset)?;
         let execution = self.execution(request.text, lexed, &arguments, &variables);
-        let (rows, mark, mut replans) = (syntax::simple_rows(&execution), self.responder.mark(), 0);
+        let rows = syntax::simple_rows(&execution);
+        let mark = self.responder.mark();
+        let mut replans = 0;
         loop {
             let Some(plan) = self.cached_plan(&execution, lexed, rows.as_ref()).await? else {
                 return self.pass(request).await;
@@ -410,11 +416,9 @@ impl Session {
             is_own,
         )?;
         self.conditions = Some(Vec::new());
-        let (mark, was_open, mut attempt) = (
-            self.responder.mark(),
-            self.backend.is_in_transaction(),
-            Attempt::default(),
-        );
+        let mark = self.responder.mark();
+        let was_open = self.backend.is_in_transaction();
+        let mut attempt = Attempt::default();
         self.prepare_server(plan).await?;
         let mut retries = 0;
         let why = loop {

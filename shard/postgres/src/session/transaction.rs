@@ -185,10 +185,8 @@ impl Session {
         if verb == "SAVEPOINT" {
             self.begin_unless_autocommit().await?;
         }
-        let (is_open, known) = (
-            self.backend.is_in_transaction(),
-            &mut self.transaction.savepoints,
-        );
+        let is_open = self.backend.is_in_transaction();
+        let known = &mut self.transaction.savepoints;
         let position = known
             .iter()
             .rposition(|other| *other == name)

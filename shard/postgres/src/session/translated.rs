@@ -55,7 +55,8 @@ impl Session {
                     .backend
                     .query(Sql::Translated(query), &parameters(query)?)
                     .await?;
-                let (matched, changed) = (count(&rows, 0), count(&rows, 1));
+                let matched = count(&rows, 0);
+                let changed = count(&rows, 1);
                 let info = format!("Rows matched: {matched}  Changed: {changed}  Warnings: 0")
                     .into_bytes();
                 Ok(Reply::Ok(OkPacket {
@@ -101,10 +102,8 @@ impl Session {
         // Most errors precede the first row, and then need no result set around them.
         let mut next = rows.try_next().await?;
         let status = self.status();
-        let (mut writer, mut payload) = (
-            self.responder.begin_rows(&encoder.columns, status),
-            Vec::new(),
-        );
+        let mut writer = self.responder.begin_rows(&encoder.columns, status);
+        let mut payload = Vec::new();
         while let Some(row) = next {
             let values = (0..row.len())
                 .map(|n| row.try_get::<_, Option<&str>>(n))
@@ -128,8 +127,10 @@ impl Session {
 
     /// Inserts the attempt's rows. It keeps them and their ids, for the dialect shard if a key is taken.
     async fn insert(&mut self, plan: &PgInsert, attempt: &mut Attempt) -> Outcome<Reply> {
-        let (table, count) = (&plan.table, attempt.rows.len() as u64);
-        let (mut last_insert_id, mut generated) = (0, None);
+        let table = &plan.table;
+        let count = attempt.rows.len() as u64;
+        let mut last_insert_id = 0;
+        let mut generated = None;
         if let Some(id) = table.auto_increment() {
             if attempt.rows.iter().all(|row| row[id].is_none()) {
                 let first = self.advance_ids(&table.name, None, count, 0).await?;
@@ -144,7 +145,8 @@ impl Session {
                     .iter_mut()
                     .zip(first..)
                     .for_each(|(row, value)| row[id] = Some(value.to_string()));
-                (last_insert_id, generated) = (first, Some(first));
+                last_insert_id = first;
+                generated = Some(first);
             } else {
                 self.advance_ids(&table.name, None, 0, next_id(table, attempt.rows.iter()))
                     .await?;

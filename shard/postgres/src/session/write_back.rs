@@ -66,7 +66,8 @@ impl Target {
     }
 
     fn changes(&self, after: Vec<(Option<usize>, PgRow)>) -> Changes {
-        let (mut changes, mut is_kept) = (Changes::default(), vec![false; self.rows.len()]);
+        let mut changes = Changes::default();
+        let mut is_kept = vec![false; self.rows.len()];
         let mut by_values = HashMap::<_, Vec<_>>::new();
         for (n, (_, row)) in self.rows.iter().enumerate().filter(|_| !self.is_numbered) {
             by_values.entry(row).or_default().push(n);
@@ -93,7 +94,8 @@ impl Target {
 /// same statement has replaced or updated it. A stored row with that key would go unnoticed.
 fn may_hide_keys(execution: &Invocation<'_>, insert: &InsertTree, table: &PgTable) -> bool {
     let is_generated = |column: usize| {
-        let (column, listed) = (&table.columns[column], insert.columns.as_ref());
+        let column = &table.columns[column];
+        let listed = insert.columns.as_ref();
         column.is_auto_increment
             && listed.is_some_and(|names| !names.iter().any(|name| name.is_name(&column.name)))
     };
@@ -142,7 +144,8 @@ impl Session {
         self.prepare_target(&mut targets[0], execution, &attempt.rows)
             .await?;
         let is_assignment = |token: &sql::Token| token.kind == TokenKind::Op(Op::Assign);
-        let (mark, mut fruitless) = (self.responder.mark(), 0);
+        let mark = self.responder.mark();
+        let mut fruitless = 0;
         for run in 0..RUNS_MAX {
             if run > 0 && execution.tokens.iter().any(is_assignment) {
                 return Err(unsupported(
@@ -230,7 +233,8 @@ impl Session {
                 )
                 .await?;
         }
-        let (reply, mut changes) = (self.evaluate(request, false).await?, Vec::new());
+        let reply = self.evaluate(request, false).await?;
+        let mut changes = Vec::new();
         for target in targets {
             changes.push(
                 target.changes(
@@ -275,7 +279,8 @@ impl Session {
     /// Locks the stored rows that have a unique key of one of `rows`, and returns how many are new to the
     /// target.
     async fn add_collisions(&mut self, target: &mut Target, rows: &[&PgRow]) -> Outcome<usize> {
-        let (table, before) = (target.table.clone(), target.rows.len());
+        let table = target.table.clone();
+        let before = target.rows.len();
         let mut known: HashSet<String> = target.rows.iter().map(|(ctid, _)| ctid.clone()).collect();
         for some in rows.chunks(BATCH_ROWS) {
             let columns = apply::columns_of(&table, some);

@@ -51,11 +51,9 @@ fn below(columns: &[KeyColumn], bound: &[RangeBound]) -> String {
     let ([column, columns @ ..], [RangeBound::Value(value), rest @ ..]) = (columns, bound) else {
         return if bound.is_empty() { "FALSE" } else { "TRUE" }.to_string();
     };
-    let (name, value, rest) = (
-        quote_name(&column.name),
-        literal(column, value),
-        below(columns, rest),
-    );
+    let name = quote_name(&column.name);
+    let value = literal(column, value);
+    let rest = below(columns, rest);
     format!("({name} IS NULL OR {name} < {value} OR {name} = {value} AND {rest})")
 }
 
@@ -63,11 +61,9 @@ fn at_least(columns: &[KeyColumn], bound: &[RangeBound]) -> String {
     let ([column, columns @ ..], [RangeBound::Value(value), rest @ ..]) = (columns, bound) else {
         return if bound.is_empty() { "TRUE" } else { "FALSE" }.to_string();
     };
-    let (name, value, rest) = (
-        quote_name(&column.name),
-        literal(column, value),
-        at_least(columns, rest),
-    );
+    let name = quote_name(&column.name);
+    let value = literal(column, value);
+    let rest = at_least(columns, rest);
     format!("({name} > {value} OR {name} = {value} AND {rest})")
 }
 

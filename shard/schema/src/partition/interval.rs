@@ -95,7 +95,8 @@ fn due_partitions(catalog: &Catalog, rule: &Rule, now: DateTime) -> Option<Vec<R
     let (ShardBy::Range { parts, .. }, Some(option)) = (&rule.by, &rule.options.interval) else {
         return None;
     };
-    let (interval, last) = (stored(option), parts.last()?);
+    let interval = stored(option);
+    let last = parts.last()?;
     let horizon = interval.every.add_to(now, interval.precreate.into())?;
     let open = Vec::from_iter(catalog.open_shards().map(|id| catalog.shard_name(id)));
     let mut shards = Vec::from_iter(
@@ -114,7 +115,8 @@ fn due_partitions(catalog: &Catalog, rule: &Rule, now: DateTime) -> Option<Vec<R
         .position(|s| *s == last.shard)
         .map_or(0, |at| at + 1);
     let mut shards = shards.iter().cycle().skip(next);
-    let (mut low, mut out) = (upper_bound(last)?, Vec::new());
+    let mut low = upper_bound(last)?;
+    let mut out = Vec::new();
     while low <= horizon && parts.len() + out.len() < PARTITIONS_MAX {
         let (year, month, day) = low.date;
         let mut name = match interval.every {
@@ -125,10 +127,8 @@ fn due_partitions(catalog: &Catalog, rule: &Rule, now: DateTime) -> Option<Vec<R
             name.push('_');
         }
         low = interval.every.add_to(low, 1)?;
-        let (upper, shard) = (
-            vec![RuleValue::Text(bound_text(low))],
-            shards.next()?.to_string(),
-        );
+        let upper = vec![RuleValue::Text(bound_text(low))];
+        let shard = shards.next()?.to_string();
         out.push(RangePart { name, upper, shard });
     }
     Some(out)
@@ -212,7 +212,8 @@ mod tests {
     fn extended(options: &str, now: &str) -> Vec<String> {
         let mut catalog = Catalog::default();
         for (name, port) in [("s1", 1), ("s2", 2), ("s3", 3)] {
-            let (name, host) = (name.to_string(), "h".to_string());
+            let name = name.to_string();
+            let host = "h".to_string();
             catalog = catalog
                 .apply(&Command::PutShard { name, host, port })
                 .unwrap();

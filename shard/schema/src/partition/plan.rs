@@ -40,7 +40,8 @@ impl PartitionPlan {
 
 /// Returns the keys that a change empties or, if there are none, takes away from a shard.
 fn affected_keys(change: &PartitionChange) -> Vec<(ShardId, PartitionKeys)> {
-    let (partitions, before) = (change.before.partitions(), change.before.compiled());
+    let partitions = change.before.partitions();
+    let before = change.before.compiled();
     if change.emptied.is_empty() {
         let moved = before.moved_keys(change.after.compiled());
         return moved.into_iter().map(|m| (m.from, m.keys)).collect();
@@ -250,7 +251,8 @@ impl<'c> PartitionPlanner<'c> {
     }
 
     fn name_taken(&self, partition: &str) -> ClientError {
-        let (table, partition) = (self.name(), partition.to_string());
+        let table = self.name();
+        let partition = partition.to_string();
         PartitionError::PartitionNameTaken { table, partition }.into()
     }
 
@@ -284,7 +286,8 @@ impl<'c> PartitionPlanner<'c> {
     }
 
     fn beside_default(&self, default: &Partition) -> ClientError {
-        let (table, default) = (self.name(), default.name.clone());
+        let table = self.name();
+        let default = default.name.clone();
         PartitionError::PartitionBesideDefault { table, default }.into()
     }
 
@@ -312,7 +315,8 @@ impl<'c> PartitionPlanner<'c> {
             return Ok((0..self.partitions().len()).collect());
         };
         let position = |name: &String| {
-            let (table, partition) = (self.name(), name.clone());
+            let table = self.name();
+            let partition = name.clone();
             self.position(name)
                 .ok_or(PartitionError::UnknownPartition { table, partition })
         };
@@ -325,7 +329,8 @@ impl<'c> PartitionPlanner<'c> {
         names: &[String],
         into: &[PartitionDefinition],
     ) -> Result<Vec<Partition>, ClientError> {
-        let (table, replaced) = (self.name(), self.positions("REORGANIZE", names)?);
+        let table = self.name();
+        let replaced = self.positions("REORGANIZE", names)?;
         let (Some(&first), Some(&last)) = (replaced.first(), replaced.last()) else {
             return Ok(self.partitions().to_vec());
         };
@@ -357,7 +362,8 @@ impl<'c> PartitionPlanner<'c> {
     }
 
     fn not_listed(&self, verb: &'static str, partition: &str) -> ClientError {
-        let (table, partition) = (self.name(), partition.to_string());
+        let table = self.name();
+        let partition = partition.to_string();
         PartitionError::PartitionList {
             table,
             verb,
@@ -390,7 +396,8 @@ impl<'c> PartitionPlanner<'c> {
         default_shard: ShardId,
     ) -> Result<Partition, ClientError> {
         let tuple = |values: &Vec<RuleValue>| values.iter().map(bound_literal).collect();
-        let (table, name) = (self.name(), definition.name.clone());
+        let table = self.name();
+        let name = definition.name.clone();
         let bounds = match (&definition.values, self.sharding.group.kind()) {
             (PartitionValues::LessThan(upper), FunctionKind::Range) => Bounds::Below(tuple(upper)),
             (PartitionValues::In(None), FunctionKind::List) => Bounds::Default,
@@ -441,7 +448,8 @@ impl<'c> PartitionPlanner<'c> {
 
     /// Builds the group of partitions that are each valid alone.
     fn group_of(&self, all: Vec<Partition>) -> Result<TableGroup, ClientError> {
-        let (table, max) = (self.name(), PARTITIONS_MAX);
+        let table = self.name();
+        let max = PARTITIONS_MAX;
         if all.len() > max.max(self.partitions().len()) {
             return Err(PartitionError::TooManyPartitions { table, max }.into());
         }
@@ -469,7 +477,8 @@ impl<'c> PartitionPlanner<'c> {
 
     /// Returns the error for a change that is not supported.
     pub fn unsupported(&self, why: impl ToString) -> ClientError {
-        let (table, why) = (self.name(), why.to_string());
+        let table = self.name();
+        let why = why.to_string();
         PartitionError::UnsupportedPartitionChange { table, why }.into()
     }
 
@@ -510,7 +519,8 @@ impl<'c> PartitionPlanner<'c> {
             let mut keys = child.definition.foreign_keys.iter();
             if keys.any(|key| key.table == self.table.name && !self.stays_in_partition(child, key))
             {
-                let (table, child) = (self.name(), child.name.to_string());
+                let table = self.name();
+                let child = child.name.to_string();
                 let remedy = "the key lacks the sharding key, so use DELETE or drop the key first";
                 return Err(PartitionError::PartitionReferenced {
                     table,

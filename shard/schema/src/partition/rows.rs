@@ -92,10 +92,8 @@ pub async fn has_rows(
     condition: &str,
     locks: bool,
 ) -> Result<bool, ShardError> {
-    let (table, lock) = (
-        table.quoted(),
-        if locks { " LOCK IN SHARE MODE" } else { "" },
-    );
+    let table = table.quoted();
+    let lock = if locks { " LOCK IN SHARE MODE" } else { "" };
     let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1{lock}");
     Ok(!first_column(conn, &sql).await?.is_empty())
 }
@@ -145,7 +143,8 @@ impl ChunkedDelete {
 
     /// Deletes the next chunk. Returns false if the statement, which waits for uncommitted rows, left none.
     pub async fn next(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
-        let (table, mut condition) = (&self.table, self.condition.clone());
+        let table = &self.table;
+        let mut condition = self.condition.clone();
         let Some(key) = &self.scan_key else {
             let sql = format!("DELETE FROM {table} WHERE {condition} LIMIT {CHUNK_ROWS}");
             return Ok(delete(conn, &sql).await? == CHUNK_ROWS);
@@ -154,7 +153,8 @@ impl ChunkedDelete {
             condition = format!("{condition} AND {}", compared(key, ">", "low"));
         }
         let high = Vec::from_iter((0..key.len()).map(|n| format!("@high_{n}"))).join(", ");
-        let (columns, skipped) = (quote_names(key), CHUNK_ROWS - 1);
+        let columns = quote_names(key);
+        let skipped = CHUNK_ROWS - 1;
         conn.run("SET @high_0 = NULL").await?;
         let sql = format!(
             "SELECT {columns} INTO {high} FROM {table} FORCE INDEX (PRIMARY) WHERE {condition} \

@@ -31,7 +31,8 @@ pub fn temp_table_for_view(
     });
     // A statement that uses no column may still count the rows.
     let any = all.clone().any(|(name, ..)| keeps(name));
-    let (mut columns, mut parts) = (Vec::new(), Vec::new());
+    let mut columns = Vec::new();
+    let mut parts = Vec::new();
     for (n, (name, kind, collation, (null, default))) in all.enumerate() {
         if !(keeps(name) || !any && n == 0) {
             continue;
@@ -56,7 +57,8 @@ pub fn temp_table_for_view(
         parts.push(format!("{quoted} {kind}{collation}{null}{default}{check}"));
         columns.push(name.clone());
     }
-    let (name, parts) = (quote_qualified(database, table), parts.join(", "));
+    let name = quote_qualified(database, table);
+    let parts = parts.join(", ");
     Ok(TempTableDefinition {
         create: format!("CREATE TEMPORARY TABLE {name} ({parts}) ENGINE=InnoDB"),
         columns,

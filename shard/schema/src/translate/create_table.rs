@@ -111,7 +111,8 @@ fn without_introducers(create: &str, flavor: Flavor) -> Option<String> {
     let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok()?;
     let mut splices = Splices::default();
     for pair in lexed.tokens.windows(2) {
-        let (word, literal) = (create.get(pair[0].range())?, create.get(pair[1].range())?);
+        let word = create.get(pair[0].range())?;
+        let literal = create.get(pair[1].range())?;
         let Some(charset) = word.strip_prefix('_') else {
             continue;
         };
@@ -149,7 +150,8 @@ impl Rewriter<'_> {
 
     /// Returns the index after a token and any parentheses that it opens or that directly follow it.
     fn end_of(&self, at: usize) -> usize {
-        let (tokens, opens) = (self.0.tokens, TokenKind::Op(Op::LParen));
+        let tokens = self.0.tokens;
+        let opens = TokenKind::Op(Op::LParen);
         let is_call = self.is(at + 1, opens) && tokens[at].end == tokens[at + 1].start;
         let mut depth = 0;
         for (i, token) in tokens.iter().enumerate().skip(at + usize::from(is_call)) {
@@ -164,7 +166,8 @@ impl Rewriter<'_> {
 
     /// Returns the text of `range` with each of the sorted `cuts` replaced by its string.
     fn splice(&self, range: Range<usize>, cuts: &[(Range<usize>, String)]) -> String {
-        let (mut out, mut from) = (Vec::new(), range.start);
+        let mut out = Vec::new();
+        let mut from = range.start;
         for (cut, replacement) in cuts {
             out.extend([self.0.slice(from..cut.start), replacement.clone()]);
             from = cut.end;
@@ -181,12 +184,14 @@ impl Rewriter<'_> {
         to: Flavor,
     ) -> TranslatedItem {
         let mut at = self.end_of(range.start + 1);
-        let (mut cuts, mut counter) = (Vec::new(), None);
+        let mut cuts = Vec::new();
+        let mut counter = None;
         if !collation.is_empty() {
             cuts.push((at..at, collated(collation)));
         }
         while at < range.end {
-            let (is, mut end) = (|word| self.0.is_word(at, word), self.end_of(at));
+            let is = |word| self.0.is_word(at, word);
+            let mut end = self.end_of(at);
             if is("CHARACTER") || is("COLLATE") {
                 end = at + if is("COLLATE") { 2 } else { 3 };
                 cuts.push((at..end, String::new()));

@@ -83,7 +83,8 @@ impl<'a> Statements<'a> {
     }
 
     fn statement(&mut self, tokens: Range<usize>) -> Option<TriggerStatement> {
-        let (mut at, end) = (tokens.start, tokens.end);
+        let mut at = tokens.start;
+        let end = tokens.end;
         if self.eat(&mut at, "SELECT") {
             return self.select(tokens);
         }
@@ -169,7 +170,8 @@ impl<'a> Statements<'a> {
         (self.eat(&mut at, "VALUES") || self.eat(&mut at, "VALUE")).then_some(())?;
         let values = self.parentheses(at).filter(|v| v.end + 1 == tokens.end)?;
         self.consumed[columns.clone()].fill(true);
-        let (columns, values) = (self.list(columns), self.list(values));
+        let columns = self.list(columns);
+        let values = self.list(values);
         let name = |c: &Range<usize>| self.name(c.start).filter(|_| c.len() == 1);
         let names: Vec<String> = columns.iter().map(name).collect::<Option<_>>()?;
         (names.len() == values.len()).then(|| names.into_iter().zip(values).collect())
@@ -194,7 +196,8 @@ impl<'a> Statements<'a> {
         tokens: Range<usize>,
         mut rows: TriggerStatement,
     ) -> Option<TriggerStatement> {
-        let (mut start, body) = (tokens.start, self.body);
+        let mut start = tokens.start;
+        let body = self.body;
         if tokens.is_empty() {
             return Some(rows);
         }
@@ -225,7 +228,8 @@ impl<'a> Statements<'a> {
 
     /// Parses `a = NEW.b` or `NEW.b = a`.
     fn equality(&self, tokens: Range<usize>) -> Option<(String, String)> {
-        let (start, end) = (tokens.start, tokens.end);
+        let start = tokens.start;
+        let end = tokens.end;
         let (column, own) = match tokens.len() {
             5 if self.body.is_op(Some(start + 1), Op::Eq) => (start, start + 2..end),
             5 if self.body.is_op(Some(start + 3), Op::Eq) => (start + 4, start..start + 3),
@@ -277,7 +281,8 @@ impl<'a> Statements<'a> {
 
     /// Returns the index of the next semicolon, or of the parenthesis that closes the enclosing group.
     fn end_of(&self, start: usize) -> usize {
-        let (mut depth, tokens) = (0usize, self.body.tokens);
+        let mut depth = 0usize;
+        let tokens = self.body.tokens;
         let end = (start..tokens.len()).find(|at| match tokens[*at].kind {
             TokenKind::Op(Op::LParen) => {
                 depth += 1;
@@ -300,7 +305,8 @@ impl<'a> Statements<'a> {
 
     /// Returns the tokens that are neither in parentheses nor after a dot.
     fn outer(&self, tokens: Range<usize>) -> Vec<usize> {
-        let (mut out, mut at) = (Vec::new(), tokens.start);
+        let mut out = Vec::new();
+        let mut at = tokens.start;
         while at < tokens.end {
             if !self.body.is_op(at.checked_sub(1), Op::Dot) {
                 out.push(at);

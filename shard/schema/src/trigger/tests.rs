@@ -49,7 +49,8 @@ fn bodies_that_only_change_rows_preserve_the_session() {
 fn row_local_bodies_report_assigned_and_read_columns() {
     let of = |sets: &[&str], reads: &[&str]| {
         let list = |names: &[&str]| names.iter().map(|n| n.to_string()).collect();
-        let (sets, reads) = (list(sets), list(reads));
+        let sets = list(sets);
+        let reads = list(reads);
         Some(TriggerAnalysis {
             sets,
             reads,

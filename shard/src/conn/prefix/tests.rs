@@ -59,7 +59,8 @@ impl Server {
     }
 
     async fn ok(&mut self, seq: u8, status: u16) {
-        let (mut out, mut seq) = (Vec::new(), seq);
+        let mut out = Vec::new();
+        let mut seq = seq;
         let ok = OkPacket {
             status,
             ..Default::default()
@@ -69,7 +70,8 @@ impl Server {
     }
 
     async fn refuse(&mut self, seq: u8) {
-        let (mut out, mut seq) = (Vec::new(), seq);
+        let mut out = Vec::new();
+        let mut seq = seq;
         let err = ErrPacket::new(1064, "42000", "no");
         put_packet_with(&mut out, &mut seq, |b| err.encode(b));
         self.0.write_all(&out).await.unwrap();

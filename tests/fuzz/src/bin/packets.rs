@@ -10,7 +10,9 @@ use wire::packet::{NextPayload, next_payload};
 /// finished.
 fn run_framer(expect: Expect, deprecate_eof: bool, bytes: &[u8], cut: usize) -> (Vec<Control>, usize, bool) {
     let mut framer = Framer::new(expect, deprecate_eof);
-    let (mut controls, mut passed, mut buf) = (Vec::new(), 0, Vec::new());
+    let mut controls = Vec::new();
+    let mut passed = 0;
+    let mut buf = Vec::new();
     for chunk in bytes.chunks(cut.max(1)) {
         buf.extend_from_slice(chunk);
         loop {

@@ -134,7 +134,8 @@ async fn commit_is_atomic_after_proxy_or_message_loss_without_xa() {
 
 async fn lose_at_each_step(mut bed: Testbed) {
     let survivor = bed.proxy();
-    let (mut proxy, mut acknowledged) = (bed.proxy(), 0);
+    let mut proxy = bed.proxy();
+    let mut acknowledged = 0;
     for round in 0..rounds() {
         for text in bed.steps() {
             for which in 0..4 {
@@ -210,14 +211,16 @@ async fn three_shards_agree_after_any_fault_without_xa() {
 
 /// With two participants, one can be a step ahead of the other.
 async fn inject_on_three_shards(mut bed: Testbed) {
-    let (survivor, mut proxy) = (bed.proxy(), bed.proxy());
+    let survivor = bed.proxy();
+    let mut proxy = bed.proxy();
     // A default run has one round, and the two modes split the faults between them.
     let first = u32::from(bed.mode == "xa");
     for round in first..first + rounds().div_ceil(2) {
         for (step, text) in (0..).zip(bed.steps()) {
             // Two rounds cover every fault at every step.
             for which in (0..6).filter(|which| (which + step + round) % 2 == 0) {
-                let (action, after) = (Testbed::fault(which, &proxy), after(text, round + which));
+                let action = Testbed::fault(which, &proxy);
+                let after = after(text, round + which);
                 bed.run_faults(
                     proxy.port,
                     [FaultRule {
@@ -248,7 +251,8 @@ pub fn after(text: &str, round: u32) -> u32 {
 }
 
 async fn kill_a_shard_at_each_step(mut bed: Testbed) {
-    let (survivor, proxy) = (bed.proxy(), bed.proxy());
+    let survivor = bed.proxy();
+    let proxy = bed.proxy();
     for round in 0..rounds() {
         for text in bed.steps() {
             for action in [FaultAction::KillServerBefore, FaultAction::KillServerAfter] {
@@ -281,7 +285,8 @@ async fn commit_is_atomic_after_stalls_without_xa() {
 
 /// No process dies: recovery decides for a stalled node, which then resumes its own work.
 async fn stall_at_each_step(mut bed: Testbed) {
-    let (survivor, proxy) = (bed.proxy(), bed.proxy());
+    let survivor = bed.proxy();
+    let proxy = bed.proxy();
     for round in 0..rounds() {
         for (step, text) in (0..).zip(bed.steps()) {
             // Longer than the recovery delay; every second time also longer than `decision_wait_ms`.
@@ -341,7 +346,9 @@ async fn inject_during_recovery(mut bed: Testbed) {
                 2 => FaultAction::KillServerBefore,
                 _ => FaultAction::Cut(Duration::from_secs(1)),
             };
-            let (text, after, action) = ("'aborted'", 0, then);
+            let text = "'aborted'";
+            let after = 0;
+            let action = then;
             bed.run_faults(
                 victim.port,
                 [

@@ -126,17 +126,16 @@ impl FaultInjector {
     pub async fn start_relay(&self, server: u16, pid_file: PathBuf) -> u16 {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
-        let (faults, relay) = (
-            self.clone(),
-            Relay {
-                server,
-                pid_file: pid_file.into(),
-                cut_until: Arc::new(Mutex::new(Instant::now())),
-            },
-        );
+        let faults = self.clone();
+        let relay = Relay {
+            server,
+            pid_file: pid_file.into(),
+            cut_until: Arc::new(Mutex::new(Instant::now())),
+        };
         tokio::spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                let (faults, relay) = (faults.clone(), relay.clone());
+                let faults = faults.clone();
+                let relay = relay.clone();
                 tokio::spawn(async move { faults.pass(client, &relay).await });
             }
         });
@@ -148,7 +147,8 @@ impl FaultInjector {
         let mut server = TcpStream::connect(("127.0.0.1", relay.server)).await?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
-        let (mut up, mut down) = (vec![0; 65536], vec![0; 65536]);
+        let mut up = vec![0; 65536];
+        let mut down = vec![0; 65536];
         loop {
             tokio::select! {
                 n = client.read(&mut up) => {

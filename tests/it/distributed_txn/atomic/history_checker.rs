@@ -123,7 +123,8 @@ impl History<'_> {
             Op::Read(..) => None,
         };
         let appends: Vec<bool> = txn.ops.iter().filter_map(is_applied).collect();
-        let (any, all) = (appends.contains(&true), !appends.contains(&false));
+        let any = appends.contains(&true);
+        let all = !appends.contains(&false);
         let wrong = match txn.end {
             _ if any && !all => "is applied in part",
             End::Committed if !all => "was acknowledged, but is missing",
@@ -145,7 +146,8 @@ impl History<'_> {
                 continue;
             }
             let writer = |v: &u64| self.writers.get(&(*k, *v)).copied();
-            let (before, after) = (seen.last().and_then(writer), list.get(seen.len()));
+            let before = seen.last().and_then(writer);
+            let after = list.get(seen.len());
             let after = after.and_then(writer);
             if let Some(writer) = before.filter(|w| *w != i) {
                 if after == Some(writer) {
@@ -164,7 +166,8 @@ impl History<'_> {
     /// Every cycle lies within one component.
     fn components(&self) -> Vec<usize> {
         let count = self.edges.len();
-        let (mut order, mut seen) = (Vec::new(), vec![false; count]);
+        let mut order = Vec::new();
+        let mut seen = vec![false; count];
         for start in 0..count {
             let mut todo = vec![(start, 0)];
             while let Some((at, next)) = todo.pop() {
@@ -270,7 +273,8 @@ mod tests {
     #[test]
     fn injected_anomalies_are_detected() {
         let write = |v| vec![Append(1, v), Append(2, v)];
-        let (one, two) = (write(1), write(2));
+        let one = write(1);
+        let two = write(2);
         let fine = [(&one[..], Committed), (&two[..], Unknown)];
         assert_eq!(found([&[1, 2], &[1, 2]], &fine), "");
         assert_eq!(found([&[1], &[1]], &fine), "");

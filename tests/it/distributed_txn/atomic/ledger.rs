@@ -100,7 +100,8 @@ impl Ledger {
         let mode = self.mode;
         c.query_drop("BEGIN").await?;
         for shard in (0..self.keys.len()).map(|i| (i + n) % self.keys.len()) {
-            let (k, amount) = (self.keys[shard], self.amount(shard));
+            let k = self.keys[shard];
+            let amount = self.amount(shard);
             let entry = format!("INSERT INTO entries_{mode} VALUES ({k}, {n}, {tx})");
             c.query_drop(entry).await?;
             let money = format!(
@@ -152,7 +153,8 @@ impl Ledger {
 
     /// Returns a shard's transfers once all are resolved. No client may be running.
     async fn shard_transfers(&self, c: &mut Conn, shard: usize, what: &str) -> BTreeSet<u64> {
-        let (mode, until) = (self.mode, Instant::now() + TIMEOUT);
+        let mode = self.mode;
+        let until = Instant::now() + TIMEOUT;
         let accounts = format!("SELECT n, money FROM bank.accounts_{mode} FOR UPDATE");
         // While these locks are held no branch is active, and no remaining branch can end unnoticed.
         let accounts: Vec<(usize, i64)> = loop {

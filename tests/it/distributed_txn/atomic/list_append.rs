@@ -64,7 +64,8 @@ async fn run_ops(
 
 /// Runs `TXNS` transactions, or fewer if the proxy dies, and returns their history.
 async fn client(port: u16, number: u64) -> Vec<Txn> {
-    let (mut rng, mut history) = (Xorshift::new(number), Vec::new());
+    let mut rng = Xorshift::new(number);
+    let mut history = Vec::new();
     let Some(mut c) = log_in(port).await else {
         return history;
     };
@@ -105,7 +106,8 @@ fn without_aborted(history: &mut [Txn], lists: &Lists) -> usize {
             Op::Append(k, v) if !lists[k].contains(v) => Some(*v),
             _ => None,
         });
-    let (aborted, mut reads): (BTreeSet<u64>, _) = (aborted.collect(), 0);
+    let aborted: BTreeSet<u64> = aborted.collect();
+    let mut reads = 0;
     for op in history.iter_mut().flat_map(|t| &mut t.ops) {
         if let Op::Read(_, seen) = op {
             reads += usize::from(seen.iter().any(|v| aborted.contains(v)));
@@ -120,7 +122,8 @@ async fn append(mut bed: Testbed) {
     let table = "CREATE TABLE lists (k INT PRIMARY KEY, v LONGTEXT NOT NULL) SHARD BY HASH (k)";
     let fill = format!("INSERT INTO lists VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
-    let (survivor, mut history) = (bed.proxy(), Vec::new());
+    let survivor = bed.proxy();
+    let mut history = Vec::new();
     for round in 0..rounds().max(2) {
         let victim = bed.proxy();
         let action = Testbed::fault([1, 0, 3, 2][round as usize % 4], &victim);

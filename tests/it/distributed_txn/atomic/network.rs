@@ -69,7 +69,8 @@ struct Clients {
 }
 
 async fn begin_transfer(ledger: &Ledger, login: LoginInfo, n: usize) -> (Conn, u64) {
-    let (mut c, until) = (ledger.log_in(login).await, Instant::now() + TIMEOUT);
+    let mut c = ledger.log_in(login).await;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let tx = ledger.number();
         match ledger.begin(&mut c, tx, n).await {
@@ -137,7 +138,8 @@ impl Scenario {
         let sides = [&mut clients.remote, &mut clients.local];
         for (login, side) in self.logins.into_iter().zip(sides) {
             let mut c = ledger.log_in(login).await;
-            let (ledger, stop) = (ledger.clone(), clients.stop.clone());
+            let ledger = ledger.clone();
+            let stop = clients.stop.clone();
             side.push(tokio::spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
                     let tx = ledger.number();
@@ -154,7 +156,8 @@ impl Scenario {
         for (n, end) in DECIDING {
             let (mut c, tx) = begin_transfer(ledger, self.logins[0], n).await;
             let gid: Option<String> = c.query_first("SELECT @@shardwright_gid").await.unwrap();
-            let (gid, mut blocker) = (gid.unwrap(), connect(self.bed.ports[0]).await);
+            let gid = gid.unwrap();
+            let mut blocker = connect(self.bed.ports[0]).await;
             let abort = format!(
                 "INSERT INTO shardwright_sys.branch (gid, state) VALUES (X'{gid}', 'aborted')"
             );
@@ -190,7 +193,8 @@ impl Scenario {
     }
 
     async fn run_fault(&mut self, fault: NetworkFault) {
-        let (what, mut clients) = (format!("{fault:?}"), Clients::default());
+        let what = format!("{fault:?}");
+        let mut clients = Clients::default();
         self.assert_serves(self.logins[0], &BUSY).await;
         for ledger in self.ledgers.clone() {
             self.start_transfers(&ledger, &mut clients).await;

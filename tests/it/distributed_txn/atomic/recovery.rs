@@ -16,7 +16,8 @@ async fn kill_and_wait(bed: &mut Testbed, text: &'static str) -> Duration {
     // coordinator.
     bed.tx += 3;
     transaction(&mut c, &bed.keys, bed.tx + 1).await.unwrap();
-    let (after, action) = (0, FaultAction::KillAfter(victim.pid()));
+    let after = 0;
+    let action = FaultAction::KillAfter(victim.pid());
     bed.faults.arm([FaultRule {
         text,
         after,
@@ -60,8 +61,10 @@ async fn time_to_resolve_branches_of_a_killed_proxy() {
             times.push(kill_and_wait(&mut bed, text).await);
         }
         times.sort();
-        let (n, shortest) = (times.len(), times[0]);
-        let (median, longest) = (times[n / 2], times[n - 1]);
+        let n = times.len();
+        let shortest = times[0];
+        let median = times[n / 2];
+        let longest = times[n - 1];
         let p99 = times[(n * 99).div_ceil(100) - 1];
         println!(
             "{mode}: {n} kills, resolved after {shortest:.2?} to {longest:.2?}, median {median:.2?}, \

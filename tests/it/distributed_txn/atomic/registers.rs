@@ -65,7 +65,8 @@ async fn client(port: u16, keys: Vec<u32>, number: u64) -> Vec<Access> {
         return history;
     };
     for value in (1..=WRITES).map(|n| number * 1_000 + n) {
-        let (began, mut replaced) = (tick(), Vec::new());
+        let began = tick();
+        let mut replaced = Vec::new();
         let end = End::of(write(&mut c, &keys, value, &mut replaced).await);
         let ended = tick();
         for (key, replaced) in keys.iter().copied().zip(replaced) {
@@ -85,7 +86,8 @@ async fn client(port: u16, keys: Vec<u32>, number: u64) -> Vec<Access> {
         for key in keys.iter().rev().copied() {
             let began = tick();
             if let Ok(value) = read(&mut c, key, "").await {
-                let (write, ended) = (None, tick());
+                let write = None;
+                let ended = tick();
                 history.push(Access {
                     key,
                     value,
@@ -114,7 +116,8 @@ fn violations(history: &[Access], last: u64, is_xa: bool) -> Vec<String> {
     if order[0] != 0 {
         return vec![format!("values do not follow from the first: {order:?}")];
     }
-    let (mut found, mut placed) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut placed = Vec::new();
     for access in history {
         let position = order.iter().position(|v| *v == access.value);
         let what = match (access.write.map(|(_, end)| end), position) {
@@ -146,13 +149,16 @@ async fn replace_and_read(mut bed: Testbed) {
     let table = "CREATE TABLE registers (k INT PRIMARY KEY, v BIGINT NOT NULL) SHARD BY HASH (k)";
     let fill = format!("INSERT INTO registers VALUES {}", rows.join(", "));
     bed.set_up(&[table.to_string(), fill]).await;
-    let (survivor, mut victim) = (bed.proxy(), bed.proxy());
-    let (mut history, mut number) = (Vec::new(), 0);
+    let survivor = bed.proxy();
+    let mut victim = bed.proxy();
+    let mut history = Vec::new();
+    let mut number = 0;
     for round in 0..rounds() {
         for (step, text) in (0..).zip(bed.steps()) {
             // Two rounds cover every fault at every step.
             for which in (0..4).filter(|which| (which + step + round) % 2 == 0) {
-                let (action, after) = (Testbed::fault(which, &victim), after(text, round).min(10));
+                let action = Testbed::fault(which, &victim);
+                let after = after(text, round).min(10);
                 let ports = [victim.port, survivor.port];
                 let clients = (number..number + CLIENTS)
                     .map(|n| client(ports[n as usize % 2], keys.clone(), n));

@@ -70,7 +70,8 @@ async fn has_committed(bed: &mut Testbed, n: u32) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_are_retained_while_a_shard_may_hide_a_branch() {
     let mut bed = Testbed::new("retention-hidden", "xa").await;
-    let (mut coordinator, mut c) = (connect(bed.ports[0]).await, connect(bed.ports[1]).await);
+    let mut coordinator = connect(bed.ports[0]).await;
+    let mut c = connect(bed.ports[1]).await;
     let insert = format!("INSERT INTO bank.moves VALUES ({}, 1)", bed.keys[1]);
     let steps = ["XA START 'x'", &insert, "XA END 'x'", "XA PREPARE 'x'"];
     run(&mut c, &steps).await;
@@ -88,10 +89,8 @@ async fn decisions_are_retained_while_a_shard_may_hide_a_branch() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_are_purged_when_no_branch_needs_them() {
     let mut bed = Testbed::new("retention", "xa").await;
-    let (proxy, mut coordinator) = (
-        bed.proxy_with(&short_retention()),
-        connect(bed.ports[0]).await,
-    );
+    let proxy = bed.proxy_with(&short_retention());
+    let mut coordinator = connect(bed.ports[0]).await;
     insert_decision(&mut coordinator, 5, "committed", 0).await;
     let branch = prepared(&bed, 5).await;
     // Decisions 1 and 2 are purged, which proves that the purge has run. Abort records are retained for a
@@ -137,11 +136,9 @@ async fn frozen_proxy_purges_no_new_decision(
     coordinator: &mut Conn,
     proxy: i32,
 ) {
-    let (text, after, action) = (
-        "DELETE FROM shardwright_sys.branch",
-        0,
-        FaultAction::Freeze(proxy, 3 * RETENTION),
-    );
+    let text = "DELETE FROM shardwright_sys.branch";
+    let after = 0;
+    let action = FaultAction::Freeze(proxy, 3 * RETENTION);
     bed.faults.arm([FaultRule {
         text,
         after,
@@ -160,10 +157,8 @@ async fn frozen_proxy_purges_no_new_decision(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn undo_logs_and_decisions_are_purged_without_xa() {
     let mut bed = Testbed::new("forgetting", "compensating").await;
-    let (other, proxy) = (
-        bed.proxy_with(&short_retention()),
-        bed.proxy_with(&short_retention()),
-    );
+    let other = bed.proxy_with(&short_retention());
+    let proxy = bed.proxy_with(&short_retention());
     let mut c = log_in(proxy.port).await.unwrap();
     transaction(&mut c, &bed.keys, 1).await.unwrap();
     abandoned_undo_records_are_purged(&mut bed).await;
@@ -223,8 +218,10 @@ async fn blocked_branch_retains_no_other_decision(bed: &mut Testbed) {
 
 /// The undo records of a transaction that committed on only one shard are left behind if its proxy dies.
 async fn abandoned_undo_records_are_purged(bed: &mut Testbed) {
-    let (key, port) = (bed.keys[1], bed.ports[1]);
-    let (mut open, second) = (connect(port).await, &mut bed.direct[1]);
+    let key = bed.keys[1];
+    let port = bed.ports[1];
+    let mut open = connect(port).await;
+    let second = &mut bed.direct[1];
     let change = async |c: &mut Conn, gid: &str, tx: u32| {
         let set = format!("SET @shardwright_gid = X'{gid}'");
         let insert = format!("INSERT INTO bank.moves VALUES ({key}, {tx})");

@@ -18,7 +18,8 @@ pub(super) const LOSSLESS: &str = "SET GLOBAL rpl_semi_sync_master_wait_point = 
 
 /// Inserts a row whose COMMIT reaches the binlog and then waits indefinitely. Returns the connection id.
 async fn unacknowledged(port: u16, id: u32) -> u32 {
-    let (mut c, mut writer) = (session(port).await, session(port).await);
+    let mut c = session(port).await;
+    let mut writer = session(port).await;
     run(&mut c, &[LOSSLESS]).await;
     let thread = writer.id();
     tokio::spawn(async move {

@@ -56,11 +56,9 @@ async fn end(c: &mut Conn, sql: &str) -> u16 {
 /// An INSERT of a key that an open transaction has written waits for that transaction, and its result is
 /// final. A SELECT meanwhile finds no row.
 async fn insert_reveals_the_outcome_of_a_commit(port: u16) {
-    let (mut writer, mut prober, mut c) = (
-        session(port).await,
-        session(port).await,
-        session(port).await,
-    );
+    let mut writer = session(port).await;
+    let mut prober = session(port).await;
+    let mut c = session(port).await;
     run(&mut prober, &["SET innodb_lock_wait_timeout = 30"]).await;
     for (id, end, is_taken) in [(1, "COMMIT", true), (2, "ROLLBACK", false)] {
         let insert = format!("INSERT INTO t VALUES ({id})");
@@ -83,7 +81,8 @@ async fn insert_reveals_the_outcome_of_a_commit(port: u16) {
 
 /// A multi-statement packet stops at the first error, so no COMMIT follows a rejected commit record.
 async fn multi_statement_packet_stops_at_first_error(port: u16) {
-    let (mut c, mut other) = (session(port).await, session(port).await);
+    let mut c = session(port).await;
+    let mut other = session(port).await;
     run(&mut c, &["BEGIN", "INSERT INTO t VALUES (10)"]).await;
     assert_eq!(
         error_of(&mut c, "INSERT INTO t VALUES (10); COMMIT")
@@ -99,7 +98,8 @@ async fn multi_statement_packet_stops_at_first_error(port: u16) {
 /// connection is open, MariaDB lists the branch but returns 1397 to other connections, so 1397 does not mean
 /// that the branch has ended.
 async fn prepared_branch_outlives_its_connection(port: u16, mariadb: bool) {
-    let (mut owner, mut c) = (session(port).await, session(port).await);
+    let mut owner = session(port).await;
+    let mut c = session(port).await;
     prepare(&mut owner, "a", "INSERT INTO t VALUES (20)").await;
     if mariadb {
         assert_eq!(error_of(&mut c, "XA COMMIT 'a'").await.0, 1397);
@@ -125,7 +125,8 @@ async fn prepared_branch_outlives_its_connection(port: u16, mariadb: bool) {
 /// RENAME waits for an idle transaction that has only read the table, so a cutover must drain such
 /// transactions first.
 async fn open_reader_blocks_rename(port: u16) {
-    let (mut reader, mut c) = (session(port).await, session(port).await);
+    let mut reader = session(port).await;
+    let mut c = session(port).await;
     run(&mut reader, &["BEGIN", "SELECT * FROM t"]).await;
     assert_eq!(error_of(&mut c, "RENAME TABLE t TO u").await.0, 1205);
     run(&mut reader, &["COMMIT"]).await;
@@ -168,7 +169,8 @@ async fn a_server_can_fence_a_writer(port: u16) {
 /// A locking read of an absent row blocks other sessions' inserts only under REPEATABLE READ. Undo therefore
 /// runs under READ COMMITTED, and triggers check for lock records by inserting them.
 async fn absent_rows_are_locked_under_repeatable_read(port: u16) {
-    let (mut reader, mut c) = (session(port).await, session(port).await);
+    let mut reader = session(port).await;
+    let mut c = session(port).await;
     for (level, blocks) in [("REPEATABLE READ", true), ("READ COMMITTED", false)] {
         let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
         run(
@@ -220,7 +222,8 @@ pub async fn check_all(port: u16, mariadb: bool, crash: impl FnOnce() -> u16) {
     open_reader_blocks_rename(port).await;
 
     // Prepared and committed changes survive a crash, and nothing else does.
-    let (mut prepared, mut open) = (session(port).await, session(port).await);
+    let mut prepared = session(port).await;
+    let mut open = session(port).await;
     run(
         &mut open,
         &[

@@ -136,7 +136,8 @@ impl Rig {
     /// Leaves a branch on the second shard whose row was deleted without a lock check, which blocks its undo.
     /// Returns the transaction id.
     async fn block(&mut self, tx: u64) -> String {
-        let (gid, key) = (format!("{tx:012x}00000001{:012x}", 0), self.bed.keys[1]);
+        let gid = format!("{tx:012x}00000001{:012x}", 0);
+        let key = self.bed.keys[1];
         let entries = format!("bank.entries_{}", self.ledger.mode);
         let all = [
             &format!("SET @shardwright_gid = X'{gid}'"),
@@ -156,7 +157,8 @@ impl Rig {
     async fn decide(&mut self, gid: &str) {
         let blocked = "SELECT COUNT(obstacle) FROM shardwright_sys.provisional";
         wait_for(&mut self.bed.direct[1], blocked, 1).await;
-        let (mut c, until) = (self.log_in().await, Instant::now() + TIMEOUT);
+        let mut c = self.log_in().await;
+        let until = Instant::now() + TIMEOUT;
         let undo = format!("RESOLVE TRANSACTION '{gid}' UNDO");
         loop {
             // Until the proxy has reconnected to a restarted server, it reports that the branch is still in
@@ -194,8 +196,10 @@ impl Rig {
 
     /// Runs one transaction and returns the faults that hit it; none if it did not reach the step.
     async fn attempt(&mut self, step: &Step, fault: Fault) -> Vec<Injection> {
-        let (tx, count) = (self.ledger.number(), self.arm(step, fault));
-        let (ledger, mut c) = (self.ledger.clone(), self.client.take().unwrap());
+        let tx = self.ledger.number();
+        let count = self.arm(step, fault);
+        let ledger = self.ledger.clone();
+        let mut c = self.client.take().unwrap();
         let blocked = match step.setup {
             Setup::Blocked => Some(self.block(tx).await),
             _ => None,
@@ -208,10 +212,8 @@ impl Rig {
             c
         });
         self.bed.faults.fired(FIRE_TIMEOUT).await;
-        let (count, fired_at) = (
-            count.saturating_sub(self.bed.faults.disarm()),
-            Instant::now(),
-        );
+        let count = count.saturating_sub(self.bed.faults.disarm());
+        let fired_at = Instant::now();
         if count > 0 {
             self.restart(fault).await;
         }
@@ -238,7 +240,9 @@ impl Rig {
     }
 
     async fn inject(&mut self, step: &Step, wanted: usize) -> Vec<Injection> {
-        let (mut done, mut missed, mut n) = (Vec::new(), 0, 0);
+        let mut done = Vec::new();
+        let mut missed = 0;
+        let mut n = 0;
         let lacks_outcome = |done: &[Injection]| {
             done.len() < INJECTIONS && done.iter().all(|i| i.outcome != step.outcome)
         };

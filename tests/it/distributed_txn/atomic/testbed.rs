@@ -71,7 +71,8 @@ impl Testbed {
         more: &[&str],
     ) -> Testbed {
         let cluster = Cluster::start(name, shards, &[&["--meta", "1"], more].concat());
-        let (faults, mut direct) = (FaultInjector::default(), Vec::new());
+        let faults = FaultInjector::default();
+        let mut direct = Vec::new();
         let mut c = crate::harness::cluster::connect(cluster.port).await;
         c.query_drop("CREATE DATABASE bank").await.unwrap();
         c.query_drop("USE bank").await.unwrap();
@@ -135,7 +136,8 @@ impl Testbed {
         self.proxies += 1;
         let name = format!("p{}", self.proxies);
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
-        let (dir, token) = (self.dir.join(&name), self.cluster.dir.join("token"));
+        let dir = self.dir.join(&name);
+        let token = self.cluster.dir.join("token");
         std::fs::create_dir_all(&dir).unwrap();
         let meta = format!(
             "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"{name}\"\n",
@@ -184,7 +186,8 @@ impl Testbed {
         rule: FaultRule,
         clients: impl Iterator<Item = impl Future<Output = T> + Send + 'static>,
     ) -> Vec<T> {
-        let (what, action) = (format!("{rule:?}"), rule.action);
+        let what = format!("{rule:?}");
+        let action = rule.action;
         self.faults.arm([rule]);
         let clients: Vec<_> = clients.map(tokio::spawn).collect();
         // A fault that never fires would test nothing.
@@ -223,7 +226,8 @@ impl Testbed {
     }
 
     async fn wait_for_branches(&mut self, provisional: &str) {
-        let (until, mut quiet_since) = (Instant::now() + RECOVERY_TIMEOUT, Instant::now());
+        let until = Instant::now() + RECOVERY_TIMEOUT;
+        let mut quiet_since = Instant::now();
         // A request from a dead proxy may still be in flight.
         while quiet_since.elapsed() < IN_FLIGHT {
             for shard in &mut self.direct {

@@ -76,8 +76,10 @@ pub fn schema(shards: &str) -> Vec<String> {
 }
 
 async fn payment(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
-    let (w, from) = (1 + rng.below(WAREHOUSES), 1 + rng.below(WAREHOUSES));
-    let (d, amount) = (1 + rng.below(DISTRICTS), 1 + rng.below(5_000));
+    let w = 1 + rng.below(WAREHOUSES);
+    let from = 1 + rng.below(WAREHOUSES);
+    let d = 1 + rng.below(DISTRICTS);
+    let amount = 1 + rng.below(5_000);
     for sql in [
         "BEGIN".to_string(),
         format!("UPDATE warehouse SET ytd = ytd + {amount} WHERE w = {w}"),
@@ -91,11 +93,13 @@ async fn payment(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
 }
 
 async fn new_order(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
-    let (w, d) = (1 + rng.below(WAREHOUSES), 1 + rng.below(DISTRICTS));
+    let w = 1 + rng.below(WAREHOUSES);
+    let d = 1 + rng.below(DISTRICTS);
     c.query_drop("BEGIN").await?;
     let next = format!("SELECT next_o FROM district WHERE w = {w} AND d = {d} FOR UPDATE");
     let o: Option<u64> = c.query_first(next).await?;
-    let (o, lines) = (o.unwrap(), 1 + rng.below(4));
+    let o = o.unwrap();
+    let lines = 1 + rng.below(4);
     let key = format!("{w}, {d}, {o}");
     for sql in [
         format!(
@@ -108,7 +112,8 @@ async fn new_order(c: &mut Conn, rng: &mut Xorshift) -> Result<(), Error> {
         c.query_drop(sql).await?;
     }
     for n in 1..=lines {
-        let (from, item) = (1 + rng.below(WAREHOUSES), 1 + rng.below(ITEMS));
+        let from = 1 + rng.below(WAREHOUSES);
+        let item = 1 + rng.below(ITEMS);
         let quantity = 1 + rng.below(10);
         let row = format!("w = {from} AND item = {item}");
         let read = format!("SELECT quantity FROM stock WHERE {row} FOR UPDATE");
@@ -136,7 +141,8 @@ pub async fn client(port: u16, number: u64) -> u32 {
     let Some(mut c) = log_in(port).await else {
         return 0;
     };
-    let (mut rng, mut committed) = (Xorshift::new(number), 0);
+    let mut rng = Xorshift::new(number);
+    let mut committed = 0;
     for _ in 0..40 {
         let done = match rng.below(2) {
             0 => payment(&mut c, &mut rng).await,
@@ -184,7 +190,8 @@ async fn warehouses_stay_consistent_on_three_shards_without_xa() {
 
 async fn order_and_pay(mut bed: Testbed) {
     bed.set_up(&schema("")).await;
-    let (survivor, mut committed) = (bed.proxy(), 0);
+    let survivor = bed.proxy();
+    let mut committed = 0;
     for round in 0..(2 * rounds()).max(4) {
         let victim = bed.proxy();
         let text = bed.steps()[round as usize % 3];
@@ -194,10 +201,8 @@ async fn order_and_pay(mut bed: Testbed) {
             2 => FaultAction::KillAfter(victim.pid()),
             _ => FaultAction::KillServerBefore,
         };
-        let (what, after) = (
-            format!("round {round}: {text} {action:?}"),
-            after(text, round),
-        );
+        let what = format!("round {round}: {text} {action:?}");
+        let after = after(text, round);
         let clients = (0..CLIENTS).map(|n| {
             let port = if n % 2 == 0 {
                 victim.port

@@ -19,7 +19,8 @@ const TABLE: &str = "CREATE TABLE member (id INT AUTO_INCREMENT PRIMARY KEY, k I
                      email VARCHAR(20), UNIQUE KEY uq_email (email)) SHARD BY HASH (k)";
 
 fn statement(rng: &mut Rng) -> String {
-    let (id, k) = (1 + rng.below(30), rng.below(12));
+    let id = 1 + rng.below(30);
+    let k = rng.below(12);
     let email = format!("'{}{}'", rng.pick(&["m", "M"]), rng.below(25));
     match rng.below(12) {
         0 | 1 => format!("INSERT INTO member (k, email) VALUES ({k}, {email})"),
@@ -94,7 +95,8 @@ async fn kills_during_commit(mut bed: Testbed) {
         for text in &bed.steps()[..2] {
             for which in by_tier(&[1, 5][..], &[0, 1, 2, 3, 4, 5]) {
                 let victim = bed.proxy();
-                let (action, after) = (Testbed::fault(*which, &victim), 2 + (round + which) % 5);
+                let action = Testbed::fault(*which, &victim);
+                let after = 2 + (round + which) % 5;
                 seed += 4;
                 let clients = (0..4).map(|n| {
                     let mut left = 0..25;
@@ -141,10 +143,8 @@ async fn id_that_a_fenced_proxy_was_inserting_is_not_duplicated() {
     bed.set_up(&[table.to_string(), insert.clone()]).await;
     let victim = bed.proxy();
     let mut blocked = log_in(victim.port).await.unwrap();
-    let (mut c, mut locker) = (
-        connect(bed.cluster.port).await,
-        connect(bed.cluster.port).await,
-    );
+    let mut c = connect(bed.cluster.port).await;
+    let mut locker = connect(bed.cluster.port).await;
     c.query_drop("USE bank").await.unwrap();
     locker.query_drop("USE bank").await.unwrap();
     blocked.query_drop(&insert).await.unwrap();
@@ -185,11 +185,10 @@ async fn id_of_a_provisionally_deleted_row_is_not_free() {
     let [first, second, third] = bed.keys[..].try_into().unwrap();
     let table = "CREATE TABLE o (id INT AUTO_INCREMENT PRIMARY KEY, k INT) SHARD BY HASH (k)";
     bed.set_up(&[table.to_string()]).await;
-    let (victim, survivor) = (bed.proxy(), bed.proxy());
-    let (mut c, mut other) = (
-        log_in(victim.port).await.unwrap(),
-        log_in(survivor.port).await.unwrap(),
-    );
+    let victim = bed.proxy();
+    let survivor = bed.proxy();
+    let mut c = log_in(victim.port).await.unwrap();
+    let mut other = log_in(survivor.port).await.unwrap();
     // The survivor then holds the sequence, and need not wait for the victim's lease.
     other
         .query_drop(format!("INSERT INTO o (k) VALUES ({second})"))
@@ -223,9 +222,12 @@ async fn id_of_a_provisionally_deleted_row_is_not_free() {
 
 /// Runs `work` while writers race on two proxies, one of which is killed meanwhile.
 async fn under_load(bed: &mut Testbed, seed: u64, work: impl AsyncFnOnce(&mut Testbed, u16, i32)) {
-    let (victim, survivor, stops) = (bed.proxy(), bed.proxy(), Arc::new(AtomicBool::new(false)));
+    let victim = bed.proxy();
+    let survivor = bed.proxy();
+    let stops = Arc::new(AtomicBool::new(false));
     let clients = Vec::from_iter((0..4).map(|n| {
-        let (port, stops) = ([victim.port, survivor.port][n % 2], stops.clone());
+        let port = [victim.port, survivor.port][n % 2];
+        let stops = stops.clone();
         tokio::spawn(client(port, seed + n as u64, move || {
             !stops.load(Ordering::Relaxed)
         }))

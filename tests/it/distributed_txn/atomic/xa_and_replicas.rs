@@ -17,7 +17,8 @@ use std::time::{Duration, Instant};
 /// Kills the server once the statement `last` is in its binlog, and restarts it.
 async fn crash_in(cluster: &Cluster, before: &[&str], last: &'static str) -> Conn {
     let port = cluster.shard_port;
-    let (mut c, mut writer) = (session(port).await, session(port).await);
+    let mut c = session(port).await;
+    let mut writer = session(port).await;
     let durable = "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1";
     run(&mut c, &[durable]).await;
     run(&mut writer, before).await;
@@ -55,14 +56,13 @@ async fn replication_error(replica: &mut Conn) -> u32 {
 
 #[tokio::test]
 async fn crash_desynchronizes_xa_in_binlog_and_engine_and_stops_replicas() {
-    let (cluster, other) = (
-        Cluster::start("xa-log", 1, &[]),
-        Cluster::start("xa-replica", 1, &[]),
-    );
+    let cluster = Cluster::start("xa-log", 1, &[]);
+    let other = Cluster::start("xa-replica", 1, &[]);
     let port = cluster.shard_port;
     let mut c = connect(port).await;
     let log: Row = c.query_first("SHOW MASTER STATUS").await.unwrap().unwrap();
-    let (file, position): (String, u64) = (log.get(0).unwrap(), log.get(1).unwrap());
+    let file: String = log.get(0).unwrap();
+    let position: u64 = log.get(1).unwrap();
     let table = "CREATE TABLE facts.t (id INT PRIMARY KEY)";
     run(&mut c, &["CREATE DATABASE facts", table]).await;
 

@@ -298,7 +298,8 @@ async fn sweep_queues_for_the_lock_record_of_a_parent() {
     let ([mut a, _, mut second], _alone) = fixture().await;
     let change = [&BEGIN_S1[..], &["UPDATE parent SET v = 1", "ROLLBACK"]].concat();
     run(&mut a, &change).await;
-    let (gid, mut child) = ("0000000000FF00000001000000000007", direct(&mut a, 1).await);
+    let gid = "0000000000FF00000001000000000007";
+    let mut child = direct(&mut a, 1).await;
     // A sweep may delete the lock record before the child has locked it.
     while second.query_first(COUNT_LOCKS).await.unwrap() == Some(0) {
         let steps = [

@@ -82,7 +82,8 @@ async fn observe(c: &mut Conn, sql: &str) -> String {
         Err(mysql_async::Error::Server(e)) => vec![vec![Value::from(e.code), e.message.into()]],
         Err(e) => panic!("{sql}: {e}"),
     };
-    let (affected, insert_id) = (c.affected_rows(), c.last_insert_id());
+    let affected = c.affected_rows();
+    let insert_id = c.last_insert_id();
     let info = c.info().into_owned();
     let warnings = values(c, "SHOW WARNINGS").await;
     let later = values(c, "SELECT LAST_INSERT_ID()").await;
@@ -184,10 +185,8 @@ impl<'a> UndoFixture<'a> {
         let begin = format!("SET @shardwright_gid = x'{gid}'");
         self.logged.query_drop(begin).await.unwrap();
         for sql in ["START TRANSACTION"].iter().chain(writes) {
-            let (ours, theirs) = (
-                observe(&mut self.logged, sql).await,
-                observe(&mut self.plain, sql).await,
-            );
+            let ours = observe(&mut self.logged, sql).await;
+            let theirs = observe(&mut self.plain, sql).await;
             assert_eq!(ours, theirs, "{sql}");
         }
         let branch = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (x'{gid}')");
@@ -195,10 +194,8 @@ impl<'a> UndoFixture<'a> {
             self.logged.query_drop(sql).await.unwrap();
         }
         self.plain.query_drop("COMMIT").await.unwrap();
-        let (logged, plain) = (
-            contents(&mut self.logged).await,
-            contents(&mut self.plain).await,
-        );
+        let logged = contents(&mut self.logged).await;
+        let plain = contents(&mut self.plain).await;
         assert_eq!(logged, plain, "undo triggers must not change the data");
     }
 
@@ -247,10 +244,8 @@ impl<'a> UndoFixture<'a> {
     }
 
     pub async fn assert_matches_baseline(&mut self) {
-        let (logged, baseline) = (
-            contents(&mut self.logged).await,
-            contents(&mut self.baseline).await,
-        );
+        let logged = contents(&mut self.logged).await;
+        let baseline = contents(&mut self.baseline).await;
         assert_eq!(logged, baseline);
     }
 

@@ -82,7 +82,8 @@ async fn only_one_of_two_concurrent_attempts_undoes() {
         fixture.account.manager().await,
     ];
     let [a, b] = &mut conns;
-    let (gid, tables) = (fixture.gid, &fixture.tables);
+    let gid = fixture.gid;
+    let tables = &fixture.tables;
     let (a, b) = tokio::join!(
         driver::undo(a, gid, tables.clone(), ConflictPolicy::Block),
         driver::undo(b, gid, tables.clone(), ConflictPolicy::Block)

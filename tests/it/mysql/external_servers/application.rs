@@ -113,7 +113,8 @@ pub(super) struct Writers {
 
 impl Writers {
     pub(super) async fn start(port: u16) -> Writers {
-        let (stop, done) = (Arc::<AtomicBool>::default(), Arc::<AtomicU32>::default());
+        let stop = Arc::<AtomicBool>::default();
+        let done = Arc::<AtomicU32>::default();
         let mut tasks = Vec::new();
         for n in 1..=2 {
             let shared = (stop.clone(), done.clone());
@@ -128,7 +129,8 @@ impl Writers {
 
     /// Waits until the external server has accepted some more writes.
     pub(super) async fn wait_for_progress(&self) {
-        let (before, since) = (self.done.load(Ordering::Relaxed), Instant::now());
+        let before = self.done.load(Ordering::Relaxed);
+        let since = Instant::now();
         while self.done.load(Ordering::Relaxed) < before + 50 {
             assert!(
                 since.elapsed() < super::TIMEOUT,
@@ -153,7 +155,8 @@ async fn write(
     first: u32,
     (stop, done): (Arc<AtomicBool>, Arc<AtomicU32>),
 ) -> Accounts {
-    let (mut own, mut step) = (Accounts::new(), 0);
+    let mut own = Accounts::new();
+    let mut step = 0;
     while !stop.load(Ordering::Relaxed) {
         let id = first + step / 4 % 97;
         step += 1;

@@ -159,7 +159,8 @@ impl Generator {
     fn statement(&mut self) -> String {
         self.params.clear();
         self.table = *self.rng.pick(&TABLES);
-        let (table, columns) = (self.table, self.columns());
+        let table = self.table;
+        let columns = self.columns();
         match self.rng.below(100) {
             0..45 => self.insert(),
             45..68 => self.update(),

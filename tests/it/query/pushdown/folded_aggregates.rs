@@ -15,7 +15,8 @@ const ROWS: usize = 400;
 /// Returns a full-precision double literal with an exponent between `-spread` and `spread`.
 fn double(rng: &mut Rng, spread: usize) -> String {
     let exponent = rng.below(2 * spread + 1) as i64 - spread as i64;
-    let (sign, digits) = (rng.pick(&["", "-"]), rng.below(100_000_000_000_000_000));
+    let sign = rng.pick(&["", "-"]);
+    let digits = rng.below(100_000_000_000_000_000);
     format!("{sign}0.{digits}e{exponent}")
 }
 
@@ -136,7 +137,8 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
     let ours = || connect_as(proxy.port, "app", "pw");
     let theirs = || connect(plain().shard_port);
     agrees(Pair::between(ours().await, theirs().await, "aggregates_folded").await).await;
-    let (mut ours, mut theirs) = (ours().await, theirs().await);
+    let mut ours = ours().await;
+    let mut theirs = theirs().await;
     for c in [&mut ours, &mut theirs] {
         c.query_drop("USE aggregates_folded").await.unwrap();
     }
@@ -164,7 +166,8 @@ async fn folded_aggregates_agree_where_tables_cannot_be_copied() {
 
 #[tokio::test]
 async fn aggregates_that_only_look_foldable_agree() {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "unfolded").await;
     pair.file("folded_lookalikes").await;
     // On MySQL, setting `max_error_count` needs a privilege.

@@ -260,10 +260,8 @@ async fn everyday_statements_do_not_copy_their_large_table() {
     let [native, _] = verifiers("pw");
     let users = format!("[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n{LIMITS}");
     let proxy = ProxyProcess::start("operators-proxy", &servers_of(&cluster, 2), &users);
-    let (ours, theirs) = (
-        connect_as(proxy.port, "app", "pw"),
-        connect(plain().shard_port),
-    );
+    let ours = connect_as(proxy.port, "app", "pw");
+    let theirs = connect(plain().shard_port);
     everyday_statements_get_their_operators(ours.await, theirs.await).await;
     drop(proxy);
     cluster.stop();

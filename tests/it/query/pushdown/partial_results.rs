@@ -19,15 +19,11 @@ pub fn rows(table: &str) -> Vec<String> {
         }
     };
     let t = |i: u32| {
-        let (g, v) = (
-            or_null(i % 50 == 49, i % 5),
-            or_null(i % 9 == 8, i * 37 % 211),
-        );
-        let (p, u, s) = (
-            f64::from(i % 400) / 4.0,
-            u64::MAX - u64::from(i % 60),
-            text(i),
-        );
+        let g = or_null(i % 50 == 49, i % 5);
+        let v = or_null(i % 9 == 8, i * 37 % 211);
+        let p = f64::from(i % 400) / 4.0;
+        let u = u64::MAX - u64::from(i % 60);
+        let s = text(i);
         let d = format!("2025-0{}-1{}", 1 + i % 3, i % 10);
         let f = ["0.3333", "0.333333333", "0.3333333332"][i as usize % 3];
         format!(
@@ -74,10 +70,8 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
         "[[users]]\nname = \"app\"\npassword = [\"{native}\"]\n[pool]\ngather_rows_max = 200\n"
     );
     let proxy = ProxyProcess::start("partial-proxy", &servers_of(&cluster, 3), &settings);
-    let (ours, theirs) = (
-        connect_as(proxy.port, "app", "pw"),
-        connect(plain().shard_port),
-    );
+    let ours = connect_as(proxy.port, "app", "pw");
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "partial_results").await;
     pair.file("partial_results").await;
     pair.check(700);
@@ -113,7 +107,8 @@ async fn partial_results_agree_where_tables_cannot_be_copied() {
 
 #[tokio::test]
 async fn queries_that_only_look_partially_aggregable_agree() {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     let mut pair = Pair::between(ours.await, theirs.await, "lookalikes").await;
     pair.file("partial_lookalikes").await;
     pair.check(300);

@@ -11,7 +11,8 @@ pub fn rows() -> Vec<String> {
 }
 
 async fn pair(database: &str) -> Pair {
-    let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+    let ours = connect(shared().port);
+    let theirs = connect(plain().shard_port);
     Pair::between(ours.await, theirs.await, database).await
 }
 

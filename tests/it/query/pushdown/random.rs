@@ -320,14 +320,16 @@ pub async fn compare(seed: u64, mut ours: Conn, mut theirs: Conn) {
 #[tokio::test]
 async fn random_joins_agree() {
     for seed in seeds() {
-        let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+        let ours = connect(shared().port);
+        let theirs = connect(plain().shard_port);
         compare(seed, ours.await, theirs.await).await;
     }
 }
 
 /// Compares the reads of one seed under every plan with a single server. Returns the kinds of plans used.
 pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<String> {
-    let (mut rng, mut kinds) = (Rng::new(seed), Vec::new());
+    let mut rng = Rng::new(seed);
+    let mut kinds = Vec::new();
     let mut tally = Tally::default();
     for sql in schema(&mut rng, &format!("composed{seed}")) {
         ours.query_drop(&sql).await.unwrap();
@@ -340,7 +342,8 @@ pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<S
             &READS
         };
         let form = *rng.pick(forms);
-        let (sql, prepared) = (filled(&mut rng, form), rng.chance(40));
+        let sql = filled(&mut rng, form);
+        let prepared = rng.chance(40);
         let observed = async |c: &mut Conn| match see(c, &sql, prepared, Params::Empty, true).await
         {
             Seen::Error(code, ..) => Err(code),
@@ -355,7 +358,8 @@ pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<S
                 .query_first(format!("EXPLAIN SHARD {sql}"))
                 .await
                 .unwrap();
-            let (kind, seen) = (plan.unwrap().1, observed(&mut ours).await);
+            let kind = plan.unwrap().1;
+            let seen = observed(&mut ours).await;
             if seen == Err(1235) {
                 tally.refused += 1;
             } else {
@@ -379,7 +383,8 @@ pub async fn compare_plans(seed: u64, mut ours: Conn, mut theirs: Conn) -> Vec<S
 async fn every_plan_agrees_with_one_server_and_with_a_gather() {
     let mut kinds = Vec::new();
     for seed in seeds_or(by_tier(1..3, 1..7)) {
-        let (ours, theirs) = (connect(shared().port), connect(plain().shard_port));
+        let ours = connect(shared().port);
+        let theirs = connect(plain().shard_port);
         kinds.extend(compare_plans(seed, ours.await, theirs.await).await);
     }
     for kind in [

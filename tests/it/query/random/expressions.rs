@@ -164,7 +164,8 @@ impl Reads {
             }
             3 => {
                 let not = *self.rng.pick(&["", "NOT "]);
-                let (a, b) = (self.value(class), self.value(class));
+                let a = self.value(class);
+                let b = self.value(class);
                 if self.rng.chance(50) {
                     format!("{column} {not}IN ({a}, {b})")
                 } else {

@@ -221,10 +221,8 @@ impl Grammar {
 
     fn condition(&mut self, tables: &[From], depth: usize) -> String {
         if depth > 0 && self.rng.chance(45) {
-            let (a, b) = (
-                self.condition(tables, depth - 1),
-                self.condition(tables, depth - 1),
-            );
+            let a = self.condition(tables, depth - 1);
+            let b = self.condition(tables, depth - 1);
             return match self.rng.below(10) {
                 0..5 => format!("{a} AND {b}"),
                 5..7 => format!("({a} OR {b})"),
@@ -246,7 +244,8 @@ impl Grammar {
         let mut parts = Vec::new();
         for k in from.table.key {
             let c = from.table.column(k);
-            let (column, value) = (from.column(c), self.value(c.kind, 30));
+            let column = from.column(c);
+            let value = self.value(c.kind, 30);
             parts.push(match self.rng.below(12) {
                 0 => format!("{value} = {column}"),
                 1 => format!("{column} IN ({value})"),
@@ -265,7 +264,8 @@ impl Grammar {
         } else {
             self.rng.pick(from.table.columns)
         };
-        let (column, kind) = (from.column(c), c.kind);
+        let column = from.column(c);
+        let kind = c.kind;
         let odd = 25;
         match self.rng.below(20) {
             0..8 => format!("{column} = {}", self.value(kind, odd)),
@@ -285,7 +285,8 @@ impl Grammar {
             }
             13..15 => {
                 let not = if self.rng.chance(15) { "NOT " } else { "" };
-                let (a, b) = (self.value(kind, odd), self.value(kind, odd));
+                let a = self.value(kind, odd);
+                let b = self.value(kind, odd);
                 format!("{column} {not}BETWEEN {a} AND {b}")
             }
             15 => format!("{column} IS NULL"),
@@ -321,10 +322,12 @@ impl Grammar {
         let same = *self.rng.pick(&["v", inner.table.key[0]]);
         let outer = from.column(from.table.column(from.table.key[0]));
         if self.rng.chance(25) {
-            let (name, key) = (inner.table.name, inner.table.key[0]);
+            let name = inner.table.name;
+            let key = inner.table.key[0];
             return format!("EXISTS (SELECT 1 FROM {name} i WHERE i.{key} = {outer})");
         }
-        let (name, mut condition) = (inner.table.name, self.comparison(inner));
+        let name = inner.table.name;
+        let mut condition = self.comparison(inner);
         if self.rng.chance(30) {
             // Give the subquery a condition on a table of the outer query.
             condition = format!("{condition} AND {}", self.comparison(from));
@@ -370,7 +373,8 @@ impl Grammar {
     }
 
     fn plain_query(&mut self, from: From) -> Sql {
-        let (name, filter) = (from.table.name, self.filter(from));
+        let name = from.table.name;
+        let filter = self.filter(from);
         let what = *self.rng.pick(&[
             "*",
             "t.*",
@@ -395,7 +399,8 @@ impl Grammar {
     }
 
     fn aggregate(&mut self, from: From) -> Sql {
-        let (name, filter) = (from.table.name, self.filter(from));
+        let name = from.table.name;
+        let filter = self.filter(from);
         let sql = match self.rng.below(5) {
             0 => format!(
                 "SELECT COUNT(*), SUM(t.v), MIN(t.v), MAX(t.v) FROM {name} t WHERE {filter}"
@@ -425,7 +430,8 @@ impl Grammar {
             .filter(|k| other.table.key.contains(k))
             .copied()
             .collect();
-        let (a, b) = (from.table.name, other.table.name);
+        let a = from.table.name;
+        let b = other.table.name;
         let on = if both.is_empty() || self.rng.chance(20) {
             format!("t.v = u.{}", other.table.key[0])
         } else {
@@ -462,8 +468,10 @@ impl Grammar {
             table: self.rng.pick(&TABLES),
             alias: "t",
         };
-        let (a, b) = (from.table.name, other.table.name);
-        let (x, y) = (self.on_key(from), self.on_key(other));
+        let a = from.table.name;
+        let b = other.table.name;
+        let x = self.on_key(from);
+        let y = self.on_key(other);
         let all = *self
             .rng
             .pick(&["UNION ALL", "UNION", "EXCEPT", "INTERSECT"]);
@@ -472,7 +480,8 @@ impl Grammar {
     }
 
     fn derived(&mut self, from: From) -> Sql {
-        let (name, key) = (from.table.name, from.table.key[0]);
+        let name = from.table.name;
+        let key = from.table.key[0];
         let outside = From {
             table: from.table,
             alias: "q",
@@ -500,7 +509,8 @@ impl Grammar {
     }
 
     fn locking(&mut self, from: From) -> Sql {
-        let (name, filter) = (from.table.name, self.on_key(from));
+        let name = from.table.name;
+        let filter = self.on_key(from);
         let how = *self.rng.pick(&["FOR UPDATE", "LOCK IN SHARE MODE"]);
         let sql = format!("SELECT * FROM {name} t WHERE {filter} {how}");
         self.done(Kind::Select, false, sql)

@@ -55,8 +55,11 @@ impl Reads {
     }
 
     pub fn statement(&mut self) -> Sql {
-        (self.literals, self.aliases, self.named) = (Vec::new(), 0, Vec::new());
-        let (with, classes) = (self.with(), self.classes());
+        self.literals = Vec::new();
+        self.aliases = 0;
+        self.named = Vec::new();
+        let with = self.with();
+        let classes = self.classes();
         let depth = self.rng.below(3);
         let mut text = with + &self.query(&classes, depth);
         // MariaDB does not allow ORDER BY with ROLLUP.
@@ -103,7 +106,8 @@ impl Reads {
     fn order(&mut self, columns: usize) -> String {
         let first = self.rng.below(columns);
         let one = |n| {
-            let (prefix, direction) = (self.rng.pick(&["", "c"]), self.rng.pick(&["", " DESC"]));
+            let prefix = self.rng.pick(&["", "c"]);
+            let direction = self.rng.pick(&["", " DESC"]);
             format!("{prefix}{}{direction}", (first + n) % columns + 1)
         };
         let list: Vec<String> = (0..columns).map(one).collect();
@@ -119,7 +123,8 @@ impl Reads {
     }
 
     fn with(&mut self) -> String {
-        let (mut parts, mut recursive) = (Vec::new(), "");
+        let mut parts = Vec::new();
+        let mut recursive = "";
         while parts.len() < 2 && self.rng.chance(25) {
             let name = format!("w{}", parts.len());
             let (classes, query) = if self.rng.chance(50) {
@@ -142,7 +147,8 @@ impl Reads {
 
     /// Returns a recursive CTE body that follows `v` from row to row for a few steps.
     fn recursion(&mut self, name: &str) -> String {
-        let (first, next) = (self.table(), self.table());
+        let first = self.table();
+        let next = self.table();
         let value = |s: &Source| {
             s.scope
                 .iter()
@@ -151,10 +157,8 @@ impl Reads {
                 .0
                 .clone()
         };
-        let (start, link) = (
-            self.condition(&first.scope, 0),
-            self.expression(&next.scope, Class::Number, 0),
-        );
+        let start = self.condition(&first.scope, 0);
+        let link = self.expression(&next.scope, Class::Number, 0);
         let all = self.rng.pick(&["", " ALL"]);
         format!(
             "SELECT {} AS c1, 0 AS c2 FROM {} WHERE {start} UNION{all} SELECT {}, r.c2 + 1 FROM {name} r \
@@ -171,7 +175,8 @@ impl Reads {
         let mut text = self.block(classes, &Vec::new(), depth);
         while self.rng.chance(15) {
             let how = ["UNION", "UNION ALL", "UNION ALL", "EXCEPT", "INTERSECT"];
-            let (how, next) = (*self.rng.pick(&how), self.block(classes, &Vec::new(), 0));
+            let how = *self.rng.pick(&how);
+            let next = self.block(classes, &Vec::new(), 0);
             text += &if !next.ends_with("ROLLUP") && self.rng.chance(25) {
                 format!(" {how} ({next}{})", self.order(classes.len()))
             } else {
@@ -193,7 +198,8 @@ impl Reads {
         } else {
             &TABLES
         };
-        let (table, alias) = (self.rng.pick(tables), self.alias());
+        let table = self.rng.pick(tables);
+        let alias = self.alias();
         let scope = table.columns.iter().map(|c| {
             let class = match c.kind {
                 Type::Int | Type::Big | Type::Decimal => Class::Number,
@@ -244,10 +250,8 @@ impl Reads {
         if a[0].1 == b[0].1 && self.rng.chance(50) {
             return format!("{} = {}", a[0].0, b[0].0);
         }
-        let (left, right) = (
-            self.expression(a, Class::Number, 0),
-            self.expression(b, Class::Number, 0),
-        );
+        let left = self.expression(a, Class::Number, 0);
+        let right = self.expression(b, Class::Number, 0);
         format!(
             "{left} {} {right}",
             self.rng.pick(&["=", "=", "=", "=", "<=>", "<"])
@@ -312,7 +316,8 @@ impl Reads {
     pub fn block(&mut self, classes: &[Class], outer: &Scope, depth: usize) -> String {
         let Source { text, scope, key } = self.rows(outer, depth);
         let is_grouped = self.rng.chance(40);
-        let (mut list, mut groups) = (Vec::new(), Vec::new());
+        let mut list = Vec::new();
+        let mut groups = Vec::new();
         for (n, class) in classes.iter().enumerate() {
             let is_window = *class == Class::Number && outer.is_empty() && self.rng.chance(12);
             let what = if is_grouped && self.rng.chance(55) {
@@ -339,10 +344,8 @@ impl Reads {
         if !groups.is_empty() && distinct.is_empty() && self.rng.chance(25) {
             sql += " WITH ROLLUP";
         } else if is_grouped && self.rng.chance(30) {
-            let (what, sign) = (
-                self.aggregate(&scope, Class::Number),
-                self.rng.pick(&[">", "<>", "<="]),
-            );
+            let what = self.aggregate(&scope, Class::Number);
+            let sign = self.rng.pick(&[">", "<>", "<="]);
             sql += &format!(" HAVING {what} {sign} {}", self.rng.below(6));
         }
         sql

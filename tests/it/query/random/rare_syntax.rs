@@ -7,7 +7,8 @@ impl Grammar {
     /// Returns a query with rarely used syntax.
     pub fn rare_query(&mut self) -> Sql {
         let from = self.from();
-        let (name, key) = (from.table.name, from.table.key[0]);
+        let name = from.table.name;
+        let key = from.table.key[0];
         let kind = from.table.column(key).kind;
         let sql = match self.rng.below(15) {
             0 => format!(
@@ -65,7 +66,8 @@ impl Grammar {
     /// Returns a staged write, which needs rows of several shards together. Where row order matters, it is
     /// deterministic.
     fn staged_write(&mut self, from: From, other: &str) -> Sql {
-        let (name, key) = (from.table.name, from.key());
+        let name = from.table.name;
+        let key = from.key();
         let order = if from.table.unique {
             format!(" ORDER BY {key}")
         } else {
@@ -148,7 +150,9 @@ impl Grammar {
             table: self.rng.pick(&TABLES),
             alias: "u",
         };
-        let (name, key, second) = (from.table.name, from.table.key[0], other.table.name);
+        let name = from.table.name;
+        let key = from.table.key[0];
+        let second = other.table.name;
         let order = if from.table.unique {
             format!(" ORDER BY {} LIMIT 1", from.key())
         } else {
@@ -196,7 +200,8 @@ impl Grammar {
             }
             8 if from.table.columns.len() == 2 => {
                 let kind = from.table.column(key).kind;
-                let (value, max) = (self.value(kind, 0), format!("(SELECT MAX(v) FROM {name})"));
+                let value = self.value(kind, 0);
+                let max = format!("(SELECT MAX(v) FROM {name})");
                 if self.rng.chance(50) {
                     format!("INSERT INTO {name} VALUES ({value}, {max})")
                 } else {

@@ -203,7 +203,8 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> Tally {
         c.disconnect().await.unwrap();
     }
     let mut next = Statements(Rng::new(seed));
-    let (mut proxy, mut server) = (fresh(ours, &database).await, fresh(theirs, &database).await);
+    let mut proxy = fresh(ours, &database).await;
+    let mut server = fresh(theirs, &database).await;
     let mut tally = Tally::default();
     let mut left = SESSION_MAX;
     let mut session_log: Vec<String> = Vec::new();
@@ -253,7 +254,8 @@ async fn compare(seed: u64, ours: u16, theirs: u16) -> Tally {
     }
     proxy.disconnect().await.unwrap();
     server.disconnect().await.unwrap();
-    let (mut proxy, mut server) = (connect(ours).await, connect(theirs).await);
+    let mut proxy = connect(ours).await;
+    let mut server = connect(theirs).await;
     free_locks(&mut proxy, &mut server).await;
     for c in [&mut proxy, &mut server] {
         c.query_drop(format!("DROP DATABASE {database}"))

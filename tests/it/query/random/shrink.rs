@@ -36,7 +36,8 @@ fn first_end(text: &str) -> usize {
 }
 
 fn pieces(sql: &Sql) -> Vec<Piece> {
-    let (mut rest, mut literals) = (sql.skeleton.as_str(), sql.literals.iter().cloned());
+    let mut rest = sql.skeleton.as_str();
+    let mut literals = sql.literals.iter().cloned();
     let mut out = Vec::new();
     while !rest.is_empty() {
         let (text, after) = rest.split_at(first_end(rest));

@@ -124,7 +124,8 @@ impl ServerPair {
     async fn compare_queries(&mut self, queries: &[String], different: &mut Vec<String>) -> Counts {
         let mut counts = Counts::default();
         for (n, query) in queries.iter().enumerate() {
-            let (mut is_accepted, mut finds_rows) = (true, false);
+            let mut is_accepted = true;
+            let mut finds_rows = false;
             for sql in query.split(';').map(str::trim).filter(|s| !s.is_empty()) {
                 let theirs = self
                     .compare_ignoring_ties(sql, different, &mut counts)
@@ -149,10 +150,8 @@ async fn compare(benchmark: &Benchmark) {
     let name = benchmark.name;
     let chosen = std::env::var("SHARDWRIGHT_COMPARE").unwrap_or("2".to_string());
     let shards: u16 = chosen.split(':').next().unwrap().parse().unwrap();
-    let (schema, queries) = (
-        lines(&format!("{name}.schema")),
-        lines(&format!("{name}.queries")),
-    );
+    let schema = lines(&format!("{name}.schema"));
+    let queries = lines(&format!("{name}.queries"));
     let cluster = Cluster::start(name, shards, &[]);
     let mut pair = ServerPair {
         ours: connect(cluster.port).await,

@@ -55,7 +55,8 @@ async fn rebuild(c: &mut Conn, single: &mut Conn, change: &str) {
 }
 
 async fn fails(c: &mut Conn, change: &str, code: u16, text: &str) {
-    let (before, sql) = (contents(c).await, format!("ALTER TABLE t {change}"));
+    let before = contents(c).await;
+    let sql = format!("ALTER TABLE t {change}");
     let error = error_of(c, &sql).await;
     assert!(
         error.0 == code && error.1.contains(text),
@@ -182,7 +183,8 @@ pub async fn agree_with_a_single_server(c: &mut Conn, single: &mut Conn) {
 #[tokio::test]
 async fn rebuilds_agree_with_a_single_server() {
     let cluster = Cluster::start("online-conversions", 2, &[]);
-    let (mut c, mut single) = (set_up(&cluster).await, connect(plain().shard_port).await);
+    let mut c = set_up(&cluster).await;
+    let mut single = connect(plain().shard_port).await;
     run(
         &mut single,
         &["CREATE DATABASE conversions", "USE conversions"],

@@ -53,7 +53,8 @@ async fn another_proxy_completes_the_change_of_a_killed_one() {
         ("LOCK TABLES `d`", 0),
     ];
     for (n, (text, after)) in steps.into_iter().enumerate().take(by_tier(1, steps.len())) {
-        let (proxy, column) = (bed.proxy(), format!("c{n}"));
+        let proxy = bed.proxy();
+        let column = format!("c{n}");
         let action = FaultAction::KillAfter(proxy.pid());
         let mut client = connect_as(proxy.port, "dev", "secret").await;
         bed.faults.arm([FaultRule {

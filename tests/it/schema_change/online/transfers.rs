@@ -106,7 +106,8 @@ async fn create_tables(c: &mut Conn, accounts: u64) {
 /// Runs the changes on `ddl`, and everything else through the proxy at `port`.
 async fn change_under_transfers(port: u16, ddl: &mut Conn, changes: &[&str]) {
     let c = &mut client(port).await;
-    let (accounts, progress) = (by_tier(600, 30_000), Arc::new(Progress::default()));
+    let accounts = by_tier(600, 30_000);
+    let progress = Arc::new(Progress::default());
     create_tables(c, accounts).await;
     let transfers = || progress.transfers.load(Ordering::Relaxed);
     let writer = |n| tokio::spawn(transfer(port, (n, accounts), progress.clone()));
@@ -169,7 +170,8 @@ async fn clients_see_no_error_after_an_aborted_cutover() {
     bed.cluster.set("transaction_mode", "compensating");
     bed.cluster.set("proxy.cutover_wait_ms", "120000");
     // By then the attempt has dropped the undo triggers.
-    let (text, action) = ("RENAME TABLE `d`", FaultAction::LoseRequest);
+    let text = "RENAME TABLE `d`";
+    let action = FaultAction::LoseRequest;
     bed.faults.arm([FaultRule {
         text,
         after: 0,

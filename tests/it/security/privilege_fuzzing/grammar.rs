@@ -140,7 +140,8 @@ impl Grammar {
     }
 
     fn query(&mut self) -> String {
-        let (x, own) = (*self.rng.pick(&TABLES), self.own);
+        let x = *self.rng.pick(&TABLES);
+        let own = self.own;
         match self.rng.below(16) {
             0 => format!("SELECT v FROM {x}"),
             1 => format!("SELECT * FROM {own}.t a, {x}"),

@@ -26,10 +26,8 @@ pub(crate) struct RulesFile {
 impl RulesFile {
     /// Parses the rules for `database`, which qualifies unqualified names. Each error names its line.
     pub(crate) fn parse(text: &str, database: &str, flavor: Flavor) -> Result<Self, Vec<String>> {
-        let (text, mode) = (
-            text.trim_start_matches('\u{feff}').as_bytes(),
-            LexMode::default(),
-        );
+        let text = text.trim_start_matches('\u{feff}').as_bytes();
+        let mode = LexMode::default();
         let breaks = Vec::from_iter((0..text.len()).filter(|at| text[*at] == b'\n'));
         let line_of = |at: usize| 1 + breaks.partition_point(|end| *end < at);
         let lex = |start: usize, part: &[u8]| {
@@ -49,7 +47,8 @@ impl RulesFile {
         };
         let mut errors = Vec::new();
         for range in sql::split::statements(text, &lex(0, text).map_err(|e| vec![e])?.tokens) {
-            let (start, part) = (range.start, &text[range]);
+            let start = range.start;
+            let part = &text[range];
             let lexed = lex(start, part).map_err(|e| vec![e])?;
             let mut line = line_of(start + lexed.tokens.first().map_or(0, |t| t.start as usize));
             let added = match classify(part, &lexed, mode) {

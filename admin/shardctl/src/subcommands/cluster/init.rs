@@ -129,7 +129,8 @@ pub(crate) async fn run(format: Format, args: &InitArgs, tls_ca: Option<&Path>) 
         has_tls: ca.is_some(),
         outcome: InitOutcome::default(),
     };
-    let (started, mut reported) = (Instant::now(), String::new());
+    let started = Instant::now();
+    let mut reported = String::new();
     loop {
         let why = match init.round().await {
             Ok(()) => return print(format, init.outcome, args.dry_run),
@@ -155,7 +156,8 @@ fn client(args: &InitArgs, ca: Option<&Path>) -> Result<Http, CliError> {
     for (n, node) in args.nodes.iter().enumerate() {
         let mut earlier = args.nodes[..n].iter();
         if let Some(other) = earlier.find(|o| o.id == node.id || o.address == node.address) {
-            let (one, other) = (other.label(), node.label());
+            let one = other.label();
+            let other = node.label();
             let text = format!("{one} and {other} have the same id or address");
             return Err(CliError { text, code: 2 });
         }
@@ -221,7 +223,8 @@ impl<'a> Initializer<'a> {
         for node in &self.args.nodes {
             let view = match self.view(node, "/v1/cluster?forwarded=1").await {
                 Ok(view) if view.node != node.id => {
-                    let (at, id) = (&node.address, node.id);
+                    let at = &node.address;
+                    let id = node.id;
                     let why = format!("the node at {at} has the id {}, not {id}", view.node);
                     return Err(Obstacle::Permanent(why));
                 }
@@ -321,7 +324,8 @@ fn check_same_service(
     cluster: &ClusterView,
 ) -> Result<(), Obstacle> {
     let member = cluster.members.iter().find(|m| m.id == node.id);
-    let (label, leader) = (node.label(), cluster.node);
+    let label = node.label();
+    let leader = cluster.node;
     let leads_another = own.leader == Some(node.id) && own.members.iter().all(|m| m.id != leader);
     if has_state(own) && (member.is_none() || leads_another) {
         return Err(Obstacle::Permanent(format!(

@@ -129,7 +129,8 @@ fn params(name: &str, hosts: Vec<String>, days: u16) -> Result<CertificateParams
     params.distinguished_name.push(DnType::CommonName, name);
     let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(now_ms() / 1_000);
     // Other hosts' clocks may be behind.
-    (params.not_before, params.not_after) = (now - DAY, now + DAY * u32::from(days));
+    params.not_before = now - DAY;
+    params.not_after = now + DAY * u32::from(days);
     // The default derives from the key, and so would repeat after a renewal.
     let mut serial = [0; 16];
     aws_lc_rs::rand::fill(&mut serial).map_err(|_| "cannot generate random numbers")?;

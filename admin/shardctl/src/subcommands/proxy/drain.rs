@@ -73,7 +73,8 @@ async fn wait(client: &Client, proxy: &ProxyView, timeout: Duration) -> Result<(
     let began = Instant::now();
     while let Some(why) = obstacle(client, proxy).await? {
         if began.elapsed() >= timeout {
-            let (name, timeout) = (&proxy.name, humantime::format_duration(timeout));
+            let name = &proxy.name;
+            let timeout = humantime::format_duration(timeout);
             let text = format!(
                 "after {timeout}, proxy {name} {why}. It keeps draining: wait again, or see \
                  `shardctl session list`"

@@ -15,7 +15,8 @@ pub(super) async fn show(client: &Client) -> CliResult {
     let mut rows = Vec::new();
     for advice in &all {
         let sum = |of: fn(&ShardShare) -> u64| advice.shards.iter().map(of).sum::<u64>().max(1);
-        let (now, after) = (sum(|s| s.statements), sum(|s| s.statements_after));
+        let now = sum(|s| s.statements);
+        let after = sum(|s| s.statements_after);
         for (n, s) in advice.shards.iter().enumerate() {
             rows.push(vec![
                 if n == 0 {

@@ -168,7 +168,8 @@ pub(super) async fn watch_with_cancelled(
     loop {
         let now = list(client).await?;
         let ours = now.iter().filter(|r| jobs.contains(&r.job));
-        let (mut left, mut last) = (0, BTreeMap::new());
+        let mut left = 0;
+        let mut last = BTreeMap::new();
         for r in ours {
             bars.show(r);
             left += usize::from(until == Until::Finished || !has_reached_goal(r));

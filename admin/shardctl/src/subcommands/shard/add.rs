@@ -74,14 +74,16 @@ fn parse_hosts(list: &str, port: u16) -> Result<Vec<(String, u16)>, String> {
 impl AddArgs {
     /// Returns the command, and the address that it names. `known` is the shard if it exists.
     fn command(&self, known: Option<&ShardView>) -> Result<(AdminCommand, String), String> {
-        let (name, force) = (self.name.clone(), self.force);
+        let name = self.name.clone();
+        let force = self.force;
         if self.engine == Engine::Mysql {
             if self.database.is_some() || self.accept_data_loss {
                 return Err(
                     "--database and --accept-data-loss require --engine postgres".to_string(),
                 );
             }
-            let (host, port) = (self.host.clone(), self.port.unwrap_or(MYSQL_PORT));
+            let host = self.host.clone();
+            let port = self.port.unwrap_or(MYSQL_PORT);
             let address = format!("{host}:{port}");
             return Ok((
                 AdminCommand::PutShard {
@@ -117,7 +119,8 @@ impl AddArgs {
 }
 
 pub(super) async fn run(client: &Client, args: &AddArgs) -> CliResult {
-    let (shards, options): (Vec<ShardView>, _) = (client.get("/v1/shards").await?, &args.options);
+    let shards: Vec<ShardView> = client.get("/v1/shards").await?;
+    let options = &args.options;
     let known = shards.iter().find(|shard| shard.name == args.name);
     let (command, address) = args.command(known)?;
     match known {

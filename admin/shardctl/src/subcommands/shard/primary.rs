@@ -106,7 +106,8 @@ pub(super) async fn run(client: &Client, verb: &PrimaryVerb) -> CliResult {
             failover,
             options,
         } => {
-            let (shard, mode) = (shard.clone(), *failover);
+            let shard = shard.clone();
+            let mode = *failover;
             let command = ReplicationCommand::SetFailoverMode { shard, mode };
             return Submitted::new(client, command, options, None)
                 .await?

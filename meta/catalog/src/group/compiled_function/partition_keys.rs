@@ -75,7 +75,8 @@ impl CompiledFunction {
                 for high in BTreeSet::from_iter(old.iter().chain(new)) {
                     let from = self.shards.get(old.partition_point(|u| u < high));
                     let to = after.shards.get(new.partition_point(|u| u < high));
-                    let (low, high) = (low.replace(high.clone()), high.clone());
+                    let low = low.replace(high.clone());
+                    let high = high.clone();
                     add(
                         PartitionKeys::Range { low, high },
                         (from.copied(), to.copied()),

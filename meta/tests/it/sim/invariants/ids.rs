@@ -14,7 +14,8 @@ pub fn check(history: &History) -> Result<(), String> {
         .collect();
     blocks.sort_by_key(|(ids, _)| ids.start);
     for pair in blocks.windows(2) {
-        let ((a, of_a), (b, of_b)) = (&pair[0], &pair[1]);
+        let (a, of_a) = &pair[0];
+        let (b, of_b) = &pair[1];
         if a.end > b.start && of_a != of_b {
             return Err(format!("{of_a} got {a:?} and {of_b} got {b:?}"));
         }

@@ -9,7 +9,9 @@ const BEFORE_NAME: usize = 4;
 
 /// Returns the length-prefixed column names from a column count packet and the definitions that follow it.
 pub(super) fn column_names(packets: &[u8]) -> Result<Vec<u8>, Malformed> {
-    let (mut out, mut rest, mut is_count) = (Vec::new(), packets, true);
+    let mut out = Vec::new();
+    let mut rest = packets;
+    let mut is_count = true;
     while rest.len() > HEADER_LEN {
         let len = u32::from_le_bytes([rest[0], rest[1], rest[2], 0]) as usize;
         let packet = rest.get(HEADER_LEN..HEADER_LEN + len);
@@ -36,7 +38,8 @@ mod tests {
     use wire::packet::put_packet;
 
     fn packets(columns: &[&str]) -> Vec<u8> {
-        let (mut out, mut seq) = (Vec::new(), 1);
+        let mut out = Vec::new();
+        let mut seq = 1;
         put_packet(&mut out, &mut seq, &[columns.len() as u8]);
         for name in columns {
             let mut payload = Vec::new();

@@ -15,7 +15,8 @@ impl Relay<'_> {
     /// and reports the error at the end.
     pub(super) async fn send_file(&mut self, pool: &ShardPool) -> Result<(), RelayError> {
         self.flush_to_client(pool).await?;
-        let (mut seq, mut packets) = (self.framer.next_seq(), 0u64);
+        let mut seq = self.framer.next_seq();
+        let mut packets = 0u64;
         loop {
             let Some(packet) = self.next_packet(seq).await? else {
                 self.kill_query(&pool.login).await?;

@@ -84,7 +84,9 @@ impl<'a> ClaimedRows<'a> {
         (cx, handling): (KeyContext<'a>, DuplicateHandling),
         rows: &'a [KeyedRow],
     ) -> Result<Self, ExecError> {
-        let (mut conflicts, mut free, mut has_repeats) = (Vec::new(), Vec::new(), false);
+        let mut conflicts = Vec::new();
+        let mut free = Vec::new();
+        let mut has_repeats = false;
         for key in cx.keys.global() {
             let mut candidates = cx.candidates(key, rows);
             if candidates.is_empty() {
@@ -267,7 +269,8 @@ impl<'a> ClaimedRows<'a> {
 
     /// Deletes the duplicates on other shards than the new rows', and returns their number.
     async fn delete_foreign(&self, s: &mut Session) -> Result<u64, ExecError> {
-        let (keys, mut deleted) = (self.cx.keys, 0);
+        let keys = self.cx.keys;
+        let mut deleted = 0;
         for conflict in self.foreign_conflicts() {
             let delete = [(
                 conflict.existing.shard,
@@ -301,7 +304,8 @@ impl<'a> ClaimedRows<'a> {
         effects: KeyAssignments,
     ) -> Result<(), ExecError> {
         let keys = self.cx.keys;
-        let (mut old, mut wanted) = (Vec::new(), BTreeMap::<ShardId, Vec<_>>::new());
+        let mut old = Vec::new();
+        let mut wanted = BTreeMap::<ShardId, Vec<_>>::new();
         for conflict in self
             .conflicts
             .iter()
@@ -347,10 +351,8 @@ impl<'a> ClaimedRows<'a> {
         }
         new.sort_unstable();
         new.dedup();
-        let (old, new) = (
-            self.cx.locate(s, &old).await?,
-            self.cx.locate(s, &new).await?,
-        );
+        let old = self.cx.locate(s, &old).await?;
+        let new = self.cx.locate(s, &new).await?;
         release(s, self.cx, (&old, &new)).await?;
         self.claim_unless_free(s, (&old, &new)).await
     }

@@ -37,7 +37,8 @@ pub(super) async fn insert(
     // The table of a CREATE TABLE ... SELECT is dropped unless all its rows are committed.
     let is_safe = is_locked(s) || s.client.ddl.filling.is_some();
     if let Some(mode) = non_atomic_mode(s).filter(|_| !is_safe) {
-        let (table, mode) = (cx.keys.table.name.to_string(), mode.name().to_string());
+        let table = cx.keys.table.name.to_string();
+        let mode = mode.name().to_string();
         return Err(WriteError::GlobalIndexMode { table, mode }.into());
     }
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
@@ -56,7 +57,8 @@ pub(super) async fn insert(
             .is_some_and(|response| are_all_new(at.len(), response))
     });
     let select = |at: &[usize]| cx.keys.contended_entries((key, index), &pick(&values, at));
-    let (responses, mut taken) = (send(s, cx, index, &placed, select).await?, Vec::new());
+    let responses = send(s, cx, index, &placed, select).await?;
+    let mut taken = Vec::new();
     for ((shard, at), response) in placed.iter().zip(&responses) {
         for mut row in rows_of(s, *shard, response)? {
             let owner = OwnerHint(row.pop().flatten().unwrap_or_default());
@@ -131,7 +133,8 @@ async fn place(
     values: &[&KeyTuple],
 ) -> (ByShard, Option<Refusal>) {
     let group = |text_keys: &TextKeyCache| {
-        let (mut placed, mut refusal) = (ByShard::new(), None);
+        let mut placed = ByShard::new();
+        let mut refusal = None;
         for (position, value) in values.iter().enumerate() {
             match cx.keys.entry_shard(index, value, text_keys) {
                 Ok(shard) => placed.entry(shard).or_default().push(position),

@@ -53,7 +53,9 @@ async fn in_steps(
     rows: &[KeyedRow],
     step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
 ) -> Result<(Write, WriteResult), ExecError> {
-    let (mut all, mut responses, mut warnings) = (step(s, &[]), Vec::new(), Diagnostics::default());
+    let mut all = step(s, &[]);
+    let mut responses = Vec::new();
+    let mut warnings = Diagnostics::default();
     let write_rows = async |s: &mut Session, placed: &[(usize, ShardId)]| {
         let write = step(s, placed);
         let done = execute_step(s, write.clone()).await?;

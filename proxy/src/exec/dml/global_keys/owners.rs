@@ -38,7 +38,8 @@ pub(super) async fn find(
     let is_on_postgres = cx.keys.shards().iter().any(is_adapted);
     // PostgreSQL hides uncommitted rows from locking reads, so two racing writers would both succeed.
     if is_on_postgres && !key.has_all_entries() && !candidates.is_empty() {
-        let (key, table) = (key.name.clone(), cx.keys.table.name.to_string());
+        let key = key.name.clone();
+        let table = cx.keys.table.name.to_string();
         return Err(errors::PostgresError::PostgresUncheckedKey { key, table }.into());
     }
     let values = Vec::from_iter(candidates.iter().map(|c| &c.value));

@@ -127,9 +127,7 @@ pub(super) fn rows_of(
 
 /// The error for a response that cannot be decoded.
 pub(super) fn malformed(s: &Session, shard: ShardId, why: wire::Malformed) -> ExecError {
-    let (shard, what) = (
-        s.worker.catalog().shard_name(shard).to_string(),
-        why.to_string(),
-    );
+    let shard = s.worker.catalog().shard_name(shard).to_string();
+    let what = why.to_string();
     AvailabilityError::ProtocolViolation { shard, what }.into()
 }

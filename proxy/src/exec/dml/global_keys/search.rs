@@ -67,7 +67,8 @@ impl Search<'_> {
         let mut found = Vec::new();
         for ((shard, positions), response) in scope.iter().zip(&responses) {
             for row in rows_of(s, *shard, response)? {
-                let (shard, values) = (*shard, keys.read_row(row.get(1..).unwrap_or_default())?);
+                let shard = *shard;
+                let values = keys.read_row(row.get(1..).unwrap_or_default())?;
                 let equal = ordinals(row.first().and_then(Option::as_deref));
                 let row = FoundRow { shard, values };
                 found.extend(
@@ -87,8 +88,10 @@ impl Search<'_> {
         s: &mut Session,
         mut scope: SearchScope,
     ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
-        let (until, mut rereads) = (Instant::now() + IN_DOUBT_WAIT, 0);
-        let (mut suspects, mut found) = (self.probe(s, &scope).await?, Vec::new());
+        let until = Instant::now() + IN_DOUBT_WAIT;
+        let mut rereads = 0;
+        let mut suspects = self.probe(s, &scope).await?;
+        let mut found = Vec::new();
         loop {
             found.extend(self.read(s, &suspects).await?);
             for positions in scope.values_mut() {
@@ -156,10 +159,8 @@ impl Search<'_> {
     ) -> Result<Vec<RowPresence>, ExecError> {
         let conditions =
             self.statements(scope, |values| self.cx.keys.row_condition(self.key, values));
-        let (table, reads_table) = (
-            &self.cx.keys.table.name,
-            s.branches.locked().next().is_none(),
-        );
+        let table = &self.cx.keys.table.name;
+        let reads_table = s.branches.locked().next().is_none();
         let each = conditions.iter();
         let each = each.map(|(shard, condition)| {
             s.worker

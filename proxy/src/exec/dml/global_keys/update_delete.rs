@@ -162,7 +162,8 @@ async fn read_before(
         }
     };
     let done = execute_step(s, Write::same(shards, request, false, f.flags)).await?;
-    let (mut all, mut is_complete) = (Vec::new(), true);
+    let mut all = Vec::new();
+    let mut is_complete = true;
     for (shard, response) in shards.iter().zip(&done.responses) {
         let (columns, rows) = response.raw_rows().map_err(|e| malformed(s, *shard, e))?;
         let shape = RowShape {

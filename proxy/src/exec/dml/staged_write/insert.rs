@@ -115,7 +115,8 @@ pub(super) async fn write(
     report_id(s, (staging, added, run), allocated, response).await?;
     if response.insert_id.is_none() && added.on_duplicate.is_some() {
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
-        (response.insert_id, response.ok.last_insert_id) = (by_expression, last_id);
+        response.insert_id = by_expression;
+        response.ok.last_insert_id = last_id;
     }
     if added.returning.is_some()
         && let Some(assign_ids) =
@@ -151,7 +152,9 @@ impl Inserter<'_> {
         gather: &mut GatherConn,
         keys: &GlobalKeys,
     ) -> Result<(), ExecError> {
-        let (staging, handling, catalog) = (self.staging, self.added.handling, self.run.catalog);
+        let staging = self.staging;
+        let handling = self.added.handling;
+        let catalog = self.run.catalog;
         let cx = KeyContext { keys, catalog };
         cx.check_transactional()?;
         if handling == DuplicateHandling::Error {
@@ -189,8 +192,11 @@ impl Inserter<'_> {
         select: &str,
         placed: &[(usize, ShardId)],
     ) -> Result<u64, ExecError> {
-        let (staging, added, run) = (self.staging, self.added, self.run);
-        let (tail, has_triggers) = (tail(added, run), self.has_triggers());
+        let staging = self.staging;
+        let added = self.added;
+        let run = self.run;
+        let tail = tail(added, run);
+        let has_triggers = self.has_triggers();
         let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
         let clock = common_time(s);
         let counted = counted(run.catalog, &staging.table);
@@ -413,10 +419,12 @@ async fn ids(
     };
     let zero_is_value = s.client.settings.zero_is_value;
     if zero_is_value && added.has_default_id {
-        let (column, table) = (name.to_string(), staging.table.name.to_string());
+        let column = name.to_string();
+        let table = staging.table.name.to_string();
         return Err(InsertError::DefaultId { column, table }.into());
     }
-    let (mut generated, mut has_explicit) = (None, false);
+    let mut generated = None;
+    let mut has_explicit = false;
     // An unsharded table uses its server's own counter.
     let is_single = matches!(staging.table.placement, Placement::Single(_));
     if staging.table.auto_increment.is_some() && !is_single {
@@ -427,7 +435,9 @@ async fn ids(
             let cell = found.first().and_then(|r| r.get(i));
             cell.and_then(|c| c.parse().ok()).unwrap_or(0)
         };
-        let (rows, missing, max) = (number(0), number(1), number(2));
+        let rows = number(0);
+        let missing = number(1);
+        let max = number(2);
         has_explicit = rows > missing;
         if max > 0 {
             s.worker.shared.ids.observe(staging.table.id, max).await?;
@@ -454,7 +464,8 @@ fn tail(added: &Added, run: Run<'_>) -> Vec<u8> {
     let Some(range) = added.on_duplicate else {
         return Vec::new();
     };
-    let (mut out, mut at) = (vec![b' '], range.start);
+    let mut out = vec![b' '];
+    let mut at = range.start;
     let put = |out: &mut Vec<u8>, part: TokenRange| {
         if !part.is_empty() {
             out.extend_from_slice(&excerpt(run.text, &run.lexed.tokens, part));

@@ -25,7 +25,8 @@ pub(super) async fn apply(
         keys: &keys,
         catalog: run.catalog,
     };
-    let (mut after, mut has_new_values) = (0, false);
+    let mut after = 0;
+    let mut has_new_values = false;
     while let Some((old, new)) = next_changes(s, gather, (staging, cx), &mut after).await? {
         release(s, cx, (&old, &new)).await?;
         has_new_values |= !new.is_empty();
@@ -52,7 +53,8 @@ async fn next_changes(
     (staging, cx): (&StagingTable, KeyContext<'_>),
     after: &mut u64,
 ) -> Result<Option<(Vec<KeyedRow>, Vec<KeyedRow>)>, ExecError> {
-    let (mut old, mut new) = (Vec::new(), Vec::new());
+    let mut old = Vec::new();
+    let mut new = Vec::new();
     let width = cx.keys.columns.len();
     for (number, row) in read(gather, &staging.changed_keys(cx.keys, *after, VALUES_MAX)).await? {
         *after = number;
@@ -94,7 +96,9 @@ impl<'a> NewRows<'a> {
         gather: &mut GatherConn,
         cx: KeyContext<'_>,
     ) -> Result<Option<(Vec<u64>, Vec<KeyedRow>)>, ExecError> {
-        let (mut numbers, mut rows, mut generated) = (Vec::new(), Vec::new(), Vec::new());
+        let mut numbers = Vec::new();
+        let mut rows = Vec::new();
+        let mut generated = Vec::new();
         for (number, row) in read(
             gather,
             &self.staging.new_keys(cx.keys, self.after, VALUES_MAX),

@@ -59,7 +59,8 @@ struct Classifier<'a> {
 
 impl<'a> Classifier<'a> {
     fn new(catalog: &Catalog, staging: &'a StagingTable) -> Self {
-        let (table, target) = (&*staging.table, &staging.target);
+        let table = &*staging.table;
+        let target = &staging.target;
         let refers = |t: &&std::sync::Arc<Table>| {
             let mut keys = t.definition.foreign_keys.iter();
             keys.any(|k| k.table == table.name)
@@ -150,7 +151,8 @@ pub(super) async fn write(
         counted: counted(run.catalog, &staging.table),
         ..Default::default()
     };
-    let (classifier, order) = (Classifier::new(run.catalog, staging), &staged.order);
+    let classifier = Classifier::new(run.catalog, staging);
+    let order = &staged.order;
     let statements = vec![
         RowStatement::delete(staging, classifier.referred_by.as_ref().map(|_| order)),
         RowStatement::rewrite(staging),

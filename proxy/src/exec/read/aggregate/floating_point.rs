@@ -61,7 +61,10 @@ impl Accumulator for DoubleAggregate {
         };
         self.count += 1;
         match (self.statistic, self.count) {
-            (Statistic::Variance { .. }, 1) => (self.mean, self.sum) = (number, 0.0),
+            (Statistic::Variance { .. }, 1) => {
+                self.mean = number;
+                self.sum = 0.0;
+            }
             (Statistic::Variance { .. }, count) => {
                 let distance = number - self.mean;
                 self.mean += distance / count as f64;
@@ -125,7 +128,8 @@ impl Accumulator for DoubleAggregate {
 
 /// Returns `number` as a DOUBLE(m,d) column stores it. Unlike ROUND, that rounds the fraction separately.
 fn stored(number: f64, decimals: u8) -> f64 {
-    let (whole, scale) = (number.floor(), 10u128.pow(decimals.into()) as f64);
+    let whole = number.floor();
+    let scale = 10u128.pow(decimals.into()) as f64;
     whole + ((number - whole) * scale).round_ties_even() / scale
 }
 

@@ -298,7 +298,8 @@ impl GatherConn {
         let tables: Vec<TableName> = self.tables.iter().map(|t| t.name.clone()).collect();
         let rewritten = avoid_reopen(ctx, (text, &lexed.tokens), &tables, added);
         let rewritten = rewritten.map_err(|block| {
-            let (why, block) = ("it runs on temporary tables".to_string(), block.to_string());
+            let why = "it runs on temporary tables".to_string();
+            let block = block.to_string();
             Refusal::from(ReadError::CannotGather { why, block })
         })?;
         let Some(rewritten) = rewritten else {
@@ -325,7 +326,8 @@ impl GatherConn {
                 self.conn()?.drop_temporary_tables(&[name.quoted()]).await?;
                 self.tables.retain(|t| t.name != name);
             }
-            let (of, list) = (of.quoted(), quote_names(&columns));
+            let of = of.quoted();
+            let list = quote_names(&columns);
             self.define(&name, &columns, &format!("LIKE {of}")).await?;
             self.conn()?.copy_rows(&of, &name.quoted(), &list).await?;
         }

@@ -78,7 +78,8 @@ pub(super) async fn exact_ddl(
 }
 
 async fn connect(worker: &Worker, shard: ShardId) -> Result<ServerConn, ShardError> {
-    let (pool, shards) = (worker.pool(shard)?, worker.shared.shards());
+    let pool = worker.pool(shard)?;
+    let shards = worker.shared.shards();
     let handle = shards.get(worker.catalog().shard_name(shard));
     let login = handle.map_or(&pool.login, |h| h.privileged_login());
     let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;

@@ -31,7 +31,8 @@ pub(in crate::exec) async fn run_request(
     run: Run<'_>,
 ) -> ExecResult {
     let mut flags = run.plan.flags;
-    (flags.session_values, flags.diagnostics) = (false, false);
+    flags.session_values = false;
+    flags.diagnostics = false;
     let (pool, _) = gather.pool_and_login()?;
     let conn = gather.conn_for(&s.client)?;
     if flags.last_insert_id {

@@ -171,7 +171,8 @@ async fn check(
     (gathered, is_dry_run): (Gathered, bool),
     run: Run<'_>,
 ) -> Result<PassResult, ExecError> {
-    let (settings, select) = (copy_settings(&s.worker), leading.first_keys(rows));
+    let settings = copy_settings(&s.worker);
+    let select = leading.first_keys(rows);
     gather.conn()?.plan_session(&settings, None);
     let Some(first) = probe::query_rows(s, gather, (select.as_bytes(), &[]), None).await? else {
         return Ok(PassResult::Unusable);

@@ -23,7 +23,8 @@ pub(super) async fn lock_same_rows<'r>(
     (time, bound): (Option<&str>, Option<&BoundStatement<'_>>),
 ) -> Result<Option<TableRead<'r>>, ExecError> {
     let first = read.shards.get(..1).ok_or_else(router::plan::no_shards)?;
-    let (mut skipped, params) = (Vec::new(), read.params());
+    let mut skipped = Vec::new();
+    let params = read.params();
     loop {
         let select = free.on_first_shard(&skipped, indexes);
         let query = ShardQuery {
@@ -62,7 +63,8 @@ async fn keys(
     query: ShardQuery<'_>,
     before: usize,
 ) -> Result<(Result<Vec<String>, Refusal>, u32), ExecError> {
-    let (max, mut keys) = (sources.worker.shared.pool.gather_keys_max, Vec::new());
+    let max = sources.worker.shared.pool.gather_keys_max;
+    let mut keys = Vec::new();
     let reading = query.read(sources, async |_, rows| {
         if keys.len() <= max {
             let cell = rows.cell(RowFormat::Binary, 0);
@@ -72,7 +74,9 @@ async fn keys(
     });
     let warnings = reading.await?;
     if before + keys.len() > max {
-        let (max, what, setting) = (max as u64, "keys of locked rows", "gather_keys_max");
+        let max = max as u64;
+        let what = "keys of locked rows";
+        let setting = "gather_keys_max";
         return Ok((
             Err(ReadError::GatherLimit { max, what, setting }.into()),
             warnings,

@@ -16,7 +16,8 @@ pub(in crate::exec) async fn build(
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> Result<Request, ExecError> {
-    let (text, tokens) = (run.text, &run.lexed.tokens);
+    let text = run.text;
+    let tokens = &run.lexed.tokens;
     // A statement has either full-text searches or tie-breakers.
     let sorted = gather
         .tie_breakers

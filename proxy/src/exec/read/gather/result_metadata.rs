@@ -28,7 +28,8 @@ pub(crate) async fn table_from_query(
     query: &[u8],
     create: &str,
 ) -> Result<(String, String), ExecError> {
-    let (mode, flavor) = (s.client.settings.mode, s.worker.flavor.get());
+    let mode = s.client.settings.mode;
+    let flavor = s.worker.flavor.get();
     let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
     let plan = gather_for_new_table(s.client.plan_context(&s.worker, catalog), query, &lexed)?;
     let route = plan.without_rows(&RouteContext {
@@ -39,7 +40,9 @@ pub(crate) async fn table_from_query(
         session: SessionFacts::default(),
     })?;
     let mut gather = GatherConn::open(s, route.gather_shard, StatementFlags::default()).await?;
-    let (worker, client, branches) = (&s.worker, &s.client, &mut s.branches);
+    let worker = &s.worker;
+    let client = &s.client;
+    let branches = &mut s.branches;
     let work = async {
         let mut sources = Sources::new(worker, client, branches);
         view_collation::check(&mut sources, catalog, &route).await?;
@@ -92,7 +95,8 @@ pub(crate) async fn prepare_statement(
         if let Some(staged) = staged.filter(|s| s.effect != StagedEffect::Changed)
             && let Some(table) = staged.targets.first()
         {
-            let (name, shard) = (&table.name, shards_of(catalog, table).first().copied());
+            let name = &table.name;
+            let shard = shards_of(catalog, table).first().copied();
             added = Some(name);
             if let Some(shard) = shard.filter(|_| targets.is_empty()) {
                 create_target(&mut sources, &mut gather, shard, name, staged).await?;

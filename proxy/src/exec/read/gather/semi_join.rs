@@ -30,7 +30,8 @@ pub(super) async fn keys(
     let conn = gather.conn()?;
     conn.plan_session(&worker.intern(settings), None);
     let mut rows = RowStream::query(conn, select.as_bytes()).await?;
-    let (mut values, mut bytes) = (Vec::new(), 0);
+    let mut values = Vec::new();
+    let mut bytes = 0;
     while rows.next_row(conn).await? {
         let value = rows.cell(RowFormat::Text, 0).map_err(|e| conn.broken(e))?;
         bytes += rows.row().len();

@@ -26,8 +26,10 @@ impl Gaps {
     /// Builds the scans for the probed rows. Returns `None` if no shard would lock fewer rows than by locking
     /// its next row.
     pub(super) fn of(table: &LockingRead, seen: MergedRows, run: Run<'_>) -> Option<Self> {
-        let (column, last) = (table.sorted()?, seen.literals.last()?.as_deref()?);
-        let (mut reads, mut expected) = (Vec::new(), Vec::new());
+        let column = table.sorted()?;
+        let last = seen.literals.last()?.as_deref()?;
+        let mut reads = Vec::new();
+        let mut expected = Vec::new();
         for n in (0..seen.counts.len()).filter(|n| *n != seen.last) {
             let own = seen.streams.iter().rposition(|of| *of == n);
             let after = own.and_then(|at| seen.literals.get(at)?.as_deref());

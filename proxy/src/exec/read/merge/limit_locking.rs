@@ -104,7 +104,8 @@ pub(super) async fn lock_plans(
         let mut rows = limits.clone();
         let mut limits = limits;
         for n in gaps.shards() {
-            (rows[n], limits[n]) = (rows[n] - 1, u64::MAX);
+            rows[n] = rows[n] - 1;
+            limits[n] = u64::MAX;
         }
         let proof = Proof::Gaps(Box::new(gaps));
         LockPlan {

@@ -81,7 +81,8 @@ async fn shard_by_shard(
     first: &LockProbe,
     run: Run<'_>,
 ) -> Result<LockPlan, ExecError> {
-    let (mut counts, mut missing) = (vec![0; route.shards.len()], first.rows);
+    let mut counts = vec![0; route.shards.len()];
+    let mut missing = first.rows;
     for (n, count) in counts.iter_mut().enumerate() {
         if missing > 0 {
             let read = (n, request(s, &first.locking(missing), route, run));

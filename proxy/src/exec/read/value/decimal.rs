@@ -34,7 +34,8 @@ impl Decimal {
             rest => (Sign::Plus, rest),
         };
         let mut parts = rest.splitn(2, |b| *b == b'.');
-        let (whole, fraction) = (parts.next()?, parts.next().unwrap_or_default());
+        let whole = parts.next()?;
+        let fraction = parts.next().unwrap_or_default();
         let digits = whole.iter().chain(fraction).map(|b| b.wrapping_sub(b'0'));
         let digits: SmallVec<[u8; 96]> = digits.collect();
         if digits.is_empty() || digits.iter().any(|d| *d > 9) {

@@ -44,7 +44,9 @@ async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(),
         Some(second) => Box::pin(pass_gate(s, second.shard, branches)).await,
         None => None,
     };
-    let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
+    let worker = &s.worker;
+    let io = &s.io;
+    let info = &s.client.info;
     // With a single branch, KILL is forwarded to its server, which then reports the COMMIT's outcome.
     let ending = match branches {
         [one] => {

@@ -54,7 +54,8 @@ async fn undo_with_retries(
 }
 
 async fn undo_on(s: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutcome, String> {
-    let (catalog, known) = (s.worker.catalog(), s.worker.shared.shards());
+    let catalog = s.worker.catalog();
+    let known = s.worker.shared.shards();
     let handle = known.get(catalog.shard_name(shard));
     let handle = handle.ok_or("the shard is no longer in the cluster")?;
     let opened = UndoConnection::open(handle.privileged_login()).await;

@@ -21,7 +21,8 @@ impl Announcement {
     /// Withdraws the announcement. No branch of the transaction may remain on any shard.
     pub(super) fn end(self, s: &Session) {
         s.worker.shared.key_moves.end(&self.gid);
-        let (peers, gid) = (s.worker.shared.peers.clone(), self.gid);
+        let peers = s.worker.shared.peers.clone();
+        let gid = self.gid;
         tokio::task::spawn_local(async move {
             peers.call_all(KeyMoveEnded { gid }).await;
         });

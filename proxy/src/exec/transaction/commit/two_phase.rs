@@ -166,7 +166,8 @@ async fn resolve_lost_commit(
     if matches!(response, BranchResponse::Aborted | BranchResponse::Lost(_)) && may_be_purged {
         let why = "its response was lost, and the decision may have been purged by now \
                    (transactions.decision_retention_s); the other shards will have the same outcome";
-        let (shard, why) = (gid.coordinator(), why.to_string());
+        let shard = gid.coordinator();
+        let why = why.to_string();
         return CommitStep::Done(CommitVerdict::Unknown { shard, why });
     }
     commit.next(&[(gid.coordinator(), response)])
@@ -185,7 +186,8 @@ async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch
         .filter(|b| b.wrote && late.contains(&b.shard));
     let worker = &s.worker;
     let commit = async |shard| -> Result<(), ShardError> {
-        let (catalog, known) = (worker.catalog(), worker.shared.shards());
+        let catalog = worker.catalog();
+        let known = worker.shared.shards();
         if known
             .get(catalog.shard_name(shard))
             .is_some_and(|h| h.health.is_down())
@@ -223,7 +225,9 @@ async fn run_round(
     s.client.statement.calls.begin_step(request.step());
     let mut received = BTreeMap::new();
     let pending = send_and_collect(branches, list, request, &mut received);
-    let (worker, io, info) = (&s.worker, &s.io, &s.client.info);
+    let worker = &s.worker;
+    let io = &s.io;
+    let info = &s.client.info;
     let waited = match request {
         CommitRequest::Prepare | CommitRequest::Confirm => {
             cancellable(worker, io, info, pending).await
@@ -335,7 +339,8 @@ async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchR
 /// Queries the coordinator for its decision on a new connection, retrying until the configured timeout.
 async fn query_decision(s: &mut Session, gid: Gid) -> BranchResponse {
     let worker = s.worker.clone();
-    let (limit, began) = (worker.shared.transactions.decision_wait(), Instant::now());
+    let limit = worker.shared.transactions.decision_wait();
+    let began = Instant::now();
     let polling = async {
         loop {
             let coordinator = worker.own_conn(&worker.catalog(), gid.coordinator()).await;

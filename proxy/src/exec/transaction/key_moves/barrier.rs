@@ -56,7 +56,8 @@ pub(super) async fn wait(
     tables: TableBits,
     shards: &[ShardId],
 ) -> Result<MoveClock, String> {
-    let (moves, me) = (&worker.shared.key_moves, worker.shared.peers.me());
+    let moves = &worker.shared.key_moves;
+    let me = worker.shared.peers.me();
     let mut why = "proxies or shards did not report which commits are in progress".to_string();
     let waiting = async {
         let mut pause = PAUSE_MIN;

@@ -134,7 +134,8 @@ pub(in crate::plan) fn check_on_duplicate(
         let is_key = s.key_index(column).is_some();
         let how = || assigned(planner, (insert, table), column, is_auto(column));
         if (is_key || is_id(column)) && how() == Assigned::Other {
-            let (column, table) = (column.clone(), table.name.to_string());
+            let column = column.clone();
+            let table = table.name.to_string();
             return Err(if is_key {
                 InsertError::DuplicateKeyUpdated { column, table }.into()
             } else {
@@ -174,7 +175,9 @@ fn assigned(
 ) -> Assigned {
     let mut c = Cursor::new(planner.text, planner.tokens, planner.ctx.mode);
     let start = insert.tail as usize;
-    let (mut depth, mut starts, mut found) = (0, false, None);
+    let mut depth = 0;
+    let mut starts = false;
+    let mut found = None;
     for (i, token) in planner.tokens.iter().enumerate().skip(start) {
         c.index = i;
         // Match only at the start of an assignment, not in a comparison within a value.

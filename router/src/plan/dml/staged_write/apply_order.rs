@@ -95,7 +95,8 @@ impl<'a> Planner<'a> {
     /// A cursor positioned after the top-level keyword `word`. The parser does not accept every statement
     /// with RETURNING.
     fn clause(self, word: &str) -> Option<Cursor<'a>> {
-        let (mut c, mut depth) = (Cursor::new(self.text, self.tokens, self.ctx.mode), 0);
+        let mut c = Cursor::new(self.text, self.tokens, self.ctx.mode);
+        let mut depth = 0;
         for (at, token) in self.tokens.iter().enumerate() {
             c.index = at;
             match token.kind {

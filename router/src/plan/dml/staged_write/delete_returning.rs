@@ -10,7 +10,8 @@ use sql::{Op, Token, TokenKind, TokenRange};
 /// True if a second run returns the same values as the first, possibly with its WHERE removed.
 pub(super) fn can_return(text: &[u8], tokens: &[Token]) -> bool {
     let condition = condition(text, tokens).unwrap_or(TokenRange::new(0, 0));
-    let (start, end) = (condition.start as usize, condition.end as usize);
+    let start = condition.start as usize;
+    let end = condition.end as usize;
     is_repeatable(text, &tokens[..start]) && is_repeatable(text, &tokens[end..])
 }
 

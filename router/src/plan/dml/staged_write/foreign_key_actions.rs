@@ -29,7 +29,8 @@ impl Planner<'_> {
         {
             let block = "it reads data that foreign key actions change during the DELETE; SELECT the keys \
                 first, then DELETE by key";
-            let (why, block) = (why.to_string(), block.to_string());
+            let why = why.to_string();
+            let block = block.to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         Ok(())

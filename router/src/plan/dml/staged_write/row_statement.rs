@@ -24,7 +24,8 @@ pub struct RowStatement {
 impl RowStatement {
     /// Inserts complete rows; `tail` may be an ON DUPLICATE KEY UPDATE clause with a leading space.
     pub fn insert(staging: &StagingTable, verb: InsertVerb, tail: Vec<u8>) -> Self {
-        let (table, columns) = (staging.table.name.quoted(), &staging.target.columns);
+        let table = staging.table.name.quoted();
+        let columns = &staging.target.columns;
         Self {
             head: verb
                 .text(&table, &quote_names(columns), "VALUES ")
@@ -46,11 +47,13 @@ impl RowStatement {
 
     /// Deletes rows by primary key. A key list is unordered, so pass `order` if the order matters.
     pub fn delete(staging: &StagingTable, order: Option<&ChangeOrder>) -> Self {
-        let (table, primary) = (&*staging.table, &staging.target.primary);
+        let table = &*staging.table;
+        let primary = &staging.target.primary;
         let mut head = format!("DELETE FROM {} WHERE ", table.name.quoted());
         // For `(a, b) IN ((?, ?))` MariaDB scans and locks the whole table.
         let for_one_row = Some(format!("{head}{}", equals_key(staging)));
-        let (mut tail, mut condition) = (String::new(), None);
+        let mut tail = String::new();
+        let mut condition = None;
         if is_listed(table, primary) {
             head += &format!("({}) IN (", quote_names(primary));
             tail.push(')');

@@ -56,23 +56,23 @@ impl StagingTable {
                 columns.push(column);
             }
         }
-        let (table, columns, row) = (
-            self.table.name.quoted(),
-            quote_names(columns),
-            quote_name(ROW_COLUMN),
-        );
+        let table = self.table.name.quoted();
+        let columns = quote_names(columns);
+        let row = quote_name(ROW_COLUMN);
         format!("(PRIMARY KEY ({row})) ENGINE=InnoDB SELECT {columns}, {row} FROM {table}")
     }
 
     /// A query for the last row number; 0 if the table is empty.
     pub fn last_row(&self) -> String {
-        let (table, row) = (self.table.name.quoted(), quote_name(ROW_COLUMN));
+        let table = self.table.name.quoted();
+        let row = quote_name(ROW_COLUMN);
         format!("SELECT COALESCE(MAX({row}), 0) FROM {table}")
     }
 
     /// A query for each row's before image, its row number (NULL if deleted) and its after image.
     pub fn differences(&self, order: &ChangeOrder) -> String {
-        let (row, encoding) = (quote_name(ROW_COLUMN), TransferEncoding::of(&self.table));
+        let row = quote_name(ROW_COLUMN);
+        let encoding = TransferEncoding::of(&self.table);
         let of = |alias: &str| encoding.select_list(alias, &self.target.columns);
         let mut sorted = self.sorted_by(order, "b.");
         sorted.push(format!("b.{row}"));
@@ -105,11 +105,10 @@ impl StagingTable {
 
     /// Statements that, run in order, leave only the deleted rows in the staging table.
     pub fn retain_deleted_rows(&self) -> [String; 3] {
-        let (table, before) = (self.table.name.quoted(), self.before().quoted());
-        let (columns, row) = (
-            self.target.columns.iter().map(String::as_str),
-            quote_name(ROW_COLUMN),
-        );
+        let table = self.table.name.quoted();
+        let before = self.before().quoted();
+        let columns = self.target.columns.iter().map(String::as_str);
+        let row = quote_name(ROW_COLUMN);
         let columns = quote_names(columns.chain([ROW_COLUMN]));
         [
             format!("DELETE b FROM {before} b JOIN {table} a ON a.{row} = b.{row}"),
@@ -120,7 +119,8 @@ impl StagingTable {
 
     /// The FROM and WHERE clauses that select the new rows.
     fn new_rows_source(&self) -> String {
-        let (table, row) = (self.table.name.quoted(), quote_name(ROW_COLUMN));
+        let table = self.table.name.quoted();
+        let row = quote_name(ROW_COLUMN);
         format!("FROM {table} WHERE {row} > {}", self.copied)
     }
 
@@ -142,7 +142,8 @@ impl StagingTable {
     /// Like [`Self::new_rows`], for the rows with numbers from `first` to `last`.
     pub fn new_rows_between(&self, first: u64, last: u64) -> String {
         let columns = TransferEncoding::of(&self.table).select_list("", &self.target.columns);
-        let (new, row) = (self.new_rows_source(), quote_name(ROW_COLUMN));
+        let new = self.new_rows_source();
+        let row = quote_name(ROW_COLUMN);
         format!(
             "SELECT {columns} {new} AND {row} BETWEEN {first} AND {last} ORDER BY {row} {NO_LIMIT}"
         )
@@ -151,11 +152,9 @@ impl StagingTable {
     /// A query for the next `rows` new rows after row number `after`: the row number, then the tracked
     /// columns.
     pub fn new_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
-        let (new, row, list) = (
-            self.new_rows_source(),
-            quote_name(ROW_COLUMN),
-            keys.select_list(""),
-        );
+        let new = self.new_rows_source();
+        let row = quote_name(ROW_COLUMN);
+        let list = keys.select_list("");
         format!(
             "SELECT CAST({row} AS BINARY), {list} {new} AND {row} > {after} ORDER BY {row} LIMIT {rows}"
         )
@@ -165,11 +164,9 @@ impl StagingTable {
     /// have index entries, that were deleted: the row number, the same again unless the row was deleted, the
     /// old values and the new ones.
     pub fn changed_keys(&self, keys: &GlobalKeys, after: u64, rows: usize) -> String {
-        let (row, old, new) = (
-            quote_name(ROW_COLUMN),
-            keys.select_list("b."),
-            keys.select_list("a."),
-        );
+        let row = quote_name(ROW_COLUMN);
+        let old = keys.select_list("b.");
+        let new = keys.select_list("a.");
         let join = if keys.has_indexed_key() {
             "LEFT JOIN"
         } else {
@@ -196,7 +193,8 @@ impl StagingTable {
 
     /// A query for the number of new rows, how many of them have no value in column `id`, and its maximum.
     pub fn count_ids(&self, id: &str, zero_is_value: bool) -> String {
-        let (id, new) = (quote_name(id), self.new_rows_source());
+        let id = quote_name(id);
+        let new = self.new_rows_source();
         let missing = is_missing(&id, zero_is_value);
         format!("SELECT COUNT(*), COALESCE(SUM({missing}), 0), COALESCE(MAX({id}), 0) {new}")
     }
@@ -208,18 +206,18 @@ impl StagingTable {
         mut generated: impl Iterator<Item = u64>,
         zero_is_value: bool,
     ) -> Option<String> {
-        let (name, first) = (self.target.auto_increment.as_ref()?, generated.next()?);
+        let name = self.target.auto_increment.as_ref()?;
+        let first = generated.next()?;
         let step = generated.next().map_or(1, |second| second - first);
-        let (table, id, row) = (
-            self.table.name.quoted(),
-            quote_name(name),
-            quote_name(ROW_COLUMN),
-        );
+        let table = self.table.name.quoted();
+        let id = quote_name(name);
+        let row = quote_name(ROW_COLUMN);
         // Self-assignment suppresses ON UPDATE CURRENT_TIMESTAMP.
         let others = self.target.columns.iter().filter(|c| *c != name);
         let unchanged =
             String::from_iter(others.map(|c| format!(", t.{0} = t.{0}", quote_name(c))));
-        let (new, missing) = (self.new_rows_source(), is_missing(&id, zero_is_value));
+        let new = self.new_rows_source();
+        let missing = is_missing(&id, zero_is_value);
         Some(format!(
             "UPDATE {table} t JOIN (SELECT {row} AS r, ROW_NUMBER() OVER (ORDER BY {row}) - 1 AS n {new} \
              AND {missing}) d ON d.r = t.{row} SET t.{id} = {first} + d.n * {step}{unchanged}"

@@ -93,7 +93,8 @@ fn changed_by(catalog: &Catalog, table: &Table, trigger: &Trigger) -> Vec<TableN
             .filter(|o| o.access != RowAccess::Reads);
         Vec::from_iter(changed.map(|o| TableName::new(&table.name.database, &*o.table)))
     };
-    let (mut all, mut open) = (Vec::new(), direct(table, trigger));
+    let mut all = Vec::new();
+    let mut open = direct(table, trigger);
     while let Some(name) = open.pop() {
         let Some(changed) = catalog.tables.get(&name).filter(|_| !all.contains(&name)) else {
             continue;

@@ -123,8 +123,10 @@ mod tests {
     use sql::{Flavor, LexMode, Lexed};
 
     fn of(sql: &str) -> Option<(String, String)> {
-        let (text, catalog) = (sql.as_bytes(), Catalog::default());
-        let (mode, flavor) = (LexMode::default(), Flavor::default());
+        let text = sql.as_bytes();
+        let catalog = Catalog::default();
+        let mode = LexMode::default();
+        let flavor = Flavor::default();
         let lexed = Lexed::new(text, mode, flavor).unwrap();
         let planner = Planner {
             ctx: PlanContext {

@@ -82,7 +82,8 @@ impl TableUses {
     ) -> Self {
         for own in &mut self.0 {
             own.pushdown_predicates = predicates_of(own.instance);
-            (own.implied_predicates, own.first) = (Vec::new(), None);
+            own.implied_predicates = Vec::new();
+            own.first = None;
             own.instance += first_instance;
             own.is_in_view = true;
             for link in &mut own.links {

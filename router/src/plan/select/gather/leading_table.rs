@@ -39,7 +39,8 @@ impl Planner<'_> {
         });
         let of = a.leading_table().filter(|_| is_repeatable && is_same)?;
         let instance = &a.instances[of.instance];
-        let (table, alias) = (instance.table()?, instance.alias.clone());
+        let table = instance.table()?;
+        let alias = instance.alias.clone();
         let mut total = of.first.clone();
         total.break_ties(&table.definition);
         let total_order = total.order;

@@ -45,7 +45,8 @@ impl Planner<'_> {
             {
                 return Err(MIXED);
             }
-            (copied.lock, copied.is_exclusive) = (first, first.is_some_and(|l| l.is_exclusive));
+            copied.lock = first;
+            copied.is_exclusive = first.is_some_and(|l| l.is_exclusive);
         }
         gather.skips_to_limit = skips_to_limit(a, &locks);
         self.check_locked(gather)
@@ -107,7 +108,8 @@ impl Planner<'_> {
 
     /// The base tables of materialized views, which are read without locks.
     fn view_base_tables(self) -> Vec<TableName> {
-        let (catalog, mut needed) = (self.ctx.catalog, Vec::new());
+        let catalog = self.ctx.catalog;
+        let mut needed = Vec::new();
         for view in &self.names.tables {
             if self.is_computed(view) {
                 views::dependencies(catalog, view, &|t| self.is_computed(t), &mut needed);

@@ -70,7 +70,8 @@ pub fn avoid_reopen(
 fn is_named_once(text: &[u8], tokens: &[Token], tables: &[TableName]) -> bool {
     let names = |i: usize| tokens.get(i).and_then(|t| name_of(text, *t));
     let is_dot = |i: usize| is_op_at(tokens, i, Op::Dot);
-    let (mut seen, mut again) = (vec![false; tables.len()], false);
+    let mut seen = vec![false; tables.len()];
+    let mut again = false;
     for i in 0..tokens.len() {
         let Some(name) = names(i).filter(|_| !is_dot(i + 1)) else {
             continue;
@@ -94,7 +95,8 @@ impl ReopenRewriter<'_, '_> {
     fn rewrite(&self, added: Option<&TableName>) -> Result<Option<ReopenRewrite>, &'static str> {
         let is_change = self.is_change();
         let mut is_open: Vec<bool> = self.tables.iter().map(|t| Some(t) == added).collect();
-        let (mut splices, mut copies) = (Splices::default(), Vec::new());
+        let mut splices = Splices::default();
+        let mut copies = Vec::new();
         let mut renamed = Vec::new();
         // The target of an UPDATE or DELETE must keep its name, so the outermost block comes first.
         let all = self.a.instances.iter();

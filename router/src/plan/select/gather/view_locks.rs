@@ -53,7 +53,8 @@ impl Planner<'_> {
             }
             Some(_) => return Ok(()),
         };
-        let (why, block) = (why.to_string(), block.to_string());
+        let why = why.to_string();
+        let block = block.to_string();
         Err(ReadError::CannotGather { why, block }.into())
     }
 

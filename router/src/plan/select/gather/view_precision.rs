@@ -41,7 +41,8 @@ impl Planner<'_> {
         let needed = self.relevant_loss(analysis, selected);
         match needed.or_else(|| computed.find_map(|t| view_loss(self, &t))) {
             Some(lost) => {
-                let (why, block) = (why.to_string(), lost.reason().to_string());
+                let why = why.to_string();
+                let block = lost.reason().to_string();
                 Err(ReadError::CannotGather { why, block }.into())
             }
             None => Ok(()),

@@ -47,7 +47,8 @@ impl Planner<'_> {
                     .map(|(_, p)| p.clone())
                     .collect()
             };
-            let (links, first) = (inner.semi_joins(), (instance + 1) * INSTANCES_MAX);
+            let links = inner.semi_joins();
+            let first = (instance + 1) * INSTANCES_MAX;
             let uses = tables.map(|t| {
                 Some((
                     t.id,
@@ -65,7 +66,9 @@ fn on_base_table(
     view: &Table,
     inner: &Analysis<'_>,
 ) -> Option<(TableInstanceId, PushdownPredicate)> {
-    let (block, mut pushed, mut instance) = (inner.block_of(0)?, predicate.clone(), None);
+    let block = inner.block_of(0)?;
+    let mut pushed = predicate.clone();
+    let mut instance = None;
     let is_grouped = !block.group_by.is_empty() || block.is_distinct();
     for (_, name) in &mut pushed.columns {
         let item = view

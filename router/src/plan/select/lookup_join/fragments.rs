@@ -51,7 +51,8 @@ impl<'s, 'a> JoinGraph<'s, 'a> {
     /// `None` unless the block has only inner and left joins of base tables, and its conditions between
     /// fragments are key equalities.
     pub(super) fn of(a: &'s Analysis<'a>, block: &'s Block<'a>) -> Option<Self> {
-        let (mut tables, mut conditions) = (Vec::new(), Vec::from_iter(&block.conditions));
+        let mut tables = Vec::new();
+        let mut conditions = Vec::from_iter(&block.conditions);
         for item in &block.from {
             flatten(item, &mut tables, &mut conditions)?;
         }
@@ -211,7 +212,8 @@ fn is_colocated<'a>(
         .filter_map(|c| a.key_equality(c)?.towards(&[i]));
     let keys = Vec::from_iter(keys.filter(|key| set.contains(&key.outer.instance)));
     let is_joined_to = |other: &TableInstanceId| {
-        let (own, other_table) = (&a.instances[i], &a.instances[*other]);
+        let own = &a.instances[i];
+        let other_table = &a.instances[*other];
         match (own.placement(), other_table.placement()) {
             (Some(Placement::Reference), _) => true,
             (Some(Placement::Single(x)), Some(Placement::Single(y))) => x == y,

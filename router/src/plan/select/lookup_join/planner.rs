@@ -37,7 +37,8 @@ struct JoinPlanner<'s, 'a> {
 impl Planner<'_> {
     /// Plans a lookup join, if the statement is a join without grouping whose driver promises few rows.
     pub(in crate::plan::select) fn lookup_join(self, a: &Analysis<'_>) -> Option<LookupJoin> {
-        let (query, block) = (a.queries.first()?, a.block_of(0)?);
+        let query = a.queries.first()?;
+        let block = a.block_of(0)?;
         let is_ungrouped =
             block.group_by.is_empty() && block.having.is_empty() && block.windows.is_empty();
         let mut expressions = block.expressions().into_iter().chain(query.expressions());
@@ -267,7 +268,8 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
     ) -> Option<()> {
         let mut keys = Vec::new();
         for key in equalities {
-            let (outer, inner) = (self.add_hidden(key.outer)?, self.qualified(key.inner)?);
+            let outer = self.add_hidden(key.outer)?;
+            let inner = self.qualified(key.inner)?;
             keys.push(LookupKey {
                 outer,
                 inner,
@@ -325,7 +327,9 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
 
     /// Assigns each select list item to the input that has its tables. Returns the result columns.
     fn add_items(&mut self) -> Option<Vec<InputColumn>> {
-        let (a, block, mut output) = (self.a, self.block, Vec::new());
+        let a = self.a;
+        let block = self.block;
+        let mut output = Vec::new();
         let labels = Vec::from_iter(block.instances.iter().map(|i| &a.instances[*i].label));
         let is_ambiguous =
             |(n, label): (usize, &&String)| labels[..n].iter().any(|other| other.is_name(label));
@@ -421,7 +425,8 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
     /// Completes the order of each input with the primary keys of its tables, so that the pages of a result
     /// neither repeat nor lose rows.
     fn break_ties(&mut self) {
-        let (a, order_by) = (self.a, self.order_by);
+        let a = self.a;
+        let order_by = self.order_by;
         let sorted = order_by
             .iter()
             .filter_map(|o| a.base_column(self.block.resolved(&o.value)?.plain_column()?));

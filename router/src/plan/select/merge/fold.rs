@@ -205,7 +205,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         keys: &mut Vec<SortKey>,
     ) -> Option<Fold> {
         let (alias, definition) = self.only_table()?;
-        let (mut group_by, mut order_by) = (Vec::new(), Vec::new());
+        let mut group_by = Vec::new();
+        let mut order_by = Vec::new();
         for (column, is_descending) in &rows.columns {
             let is_short = chars_of(definition.column(column)?) <= CHARS_MAX;
             let by = of_column(definition, column).filter(|_| is_short)?;

@@ -48,7 +48,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         let (order, output_order) = self.orders(&groups)?;
         let having = self.having(&columns)?;
         let needs_resort = !output_order.is_empty();
-        let (mut keys, mut sort) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut sort = Vec::new();
         for &(g, descending) in &order {
             keys.push(groups[g].key.clone().descending(descending));
             sort.push((groups[g].tokens, descending));

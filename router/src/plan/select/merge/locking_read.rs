@@ -49,7 +49,8 @@ impl Planner<'_> {
         if !is_plain || a.combines_rows(block) || block.tokens()?.start > 0 {
             return None;
         }
-        let (table, alias) = (instance.table().filter(|t| !t.is_view())?, &instance.label);
+        let table = instance.table().filter(|t| !t.is_view())?;
+        let alias = &instance.label;
         let (literals, sorted) = if self.flags.skips_locked {
             (KeyLiterals::of_primary_key(alias, &table.definition)?, None)
         } else {

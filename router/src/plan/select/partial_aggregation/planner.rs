@@ -107,7 +107,8 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
     /// Plans the grouping of one table by the columns that its SELECT joins or groups by. The SELECT must
     /// aggregate only that table, or be a subquery for which duplicates do not matter.
     pub(super) fn table(a: &'s Analysis<'a>, i: TableInstanceId) -> Option<PartialSelect> {
-        let (id, tokens) = (a.instances[i].block, a.instances[i].tokens?);
+        let id = a.instances[i].block;
+        let tokens = a.instances[i].tokens?;
         let block = &a.blocks[id];
         // On the nullable side of an outer join, a row that is filtered out would come back as NULLs.
         let is_pushed = |c: &AnalyzedExpr<'_>| {
@@ -167,7 +168,8 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
 
     fn new(a: &'s Analysis<'a>, id: BlockId, source: Source) -> Option<Self> {
         let values = MergePlanner::of_block(a, id)?;
-        let (query, block) = (values.query, values.block);
+        let query = values.query;
+        let block = values.block;
         let is_inside = |i: &usize| {
             a.instances[*i]
                 .tokens
@@ -252,7 +254,9 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
         if expression.has_unresolved || expression.is_unrecognized || expression.reads_variables {
             return None;
         }
-        let (a, mut calls, mut places) = (self.a, Vec::new(), Vec::new());
+        let a = self.a;
+        let mut calls = Vec::new();
+        let mut places = Vec::new();
         let aggregates = a.calls_of(expression);
         for call in aggregates.filter(|c| c.is_aggregate()) {
             places.push(call.tokens?);
@@ -438,7 +442,8 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
 
     /// Plans a decomposable aggregate: one that can be computed from its values over subsets of the rows.
     fn aggregate_of(&self, call: &'s Call, expression: &AnalyzedExpr<'a>) -> Option<Aggregate> {
-        let (whole, arguments) = (call.tokens?, call.arguments?);
+        let whole = call.tokens?;
+        let arguments = call.arguments?;
         if self.values.hides_digits(expression, arguments) || self.values.has_params(whole) {
             return None;
         }

@@ -32,7 +32,8 @@ pub(super) fn plan<'a>(
     let Body::Block(b) = query.body else {
         return None;
     };
-    let (block, whole) = (&a.blocks[b], query.tokens?);
+    let block = &a.blocks[b];
+    let whole = query.tokens?;
     let item = block.value(0).filter(|p| p.queries.is_empty())?;
     let is_one_value = block.items.len() == 1
         && block.group_by.is_empty()

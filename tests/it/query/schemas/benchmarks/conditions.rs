@@ -37,7 +37,8 @@ struct Token {
 }
 
 fn words(sql: &str) -> Vec<String> {
-    let (mut out, mut rest) = (Vec::new(), sql.trim_start());
+    let mut out = Vec::new();
+    let mut rest = sql.trim_start();
     while let Some(first) = rest.chars().next() {
         let until =
             |continues: fn(char) -> bool| rest.find(|c| !continues(c)).unwrap_or(rest.len());
@@ -60,7 +61,8 @@ fn words(sql: &str) -> Vec<String> {
 fn tokens(sql: &str) -> Vec<Token> {
     // The start position, parenthesis depth and current clause of each open query block.
     let mut open: Vec<(usize, usize, String)> = Vec::new();
-    let (mut out, mut depth) = (Vec::new(), 0);
+    let mut out = Vec::new();
+    let mut depth = 0;
     for (n, text) in words(sql).into_iter().enumerate() {
         match text.as_str() {
             "(" => depth += 1,
@@ -107,7 +109,8 @@ impl Reader<'_> {
         if let Some(table) = table.filter(|_| is_listed) {
             // Without an alias, this is some other word, which never qualifies a column.
             let alias = self.text(at + 1 + usize::from(self.text(at + 1) == "as"));
-            let (alias, block) = (alias.to_string(), token.blocks[0]);
+            let alias = alias.to_string();
+            let block = token.blocks[0];
             let is_scalar = block > 1 && self.text(block - 2) == "=";
             self.found.uses.push(TableRef {
                 table,
@@ -154,7 +157,8 @@ impl Reader<'_> {
             let Ok(n) = self.text(at_number).parse::<f64>() else {
                 return sum.map(|sum: f64| ((sum + offset).to_string(), at));
             };
-            (sum, at) = (Some(sum.unwrap_or(0.0) + sign * n), at_number + 1);
+            sum = Some(sum.unwrap_or(0.0) + sign * n);
+            at = at_number + 1;
         }
     }
 
@@ -168,7 +172,8 @@ impl Reader<'_> {
             "like" => one(0.0).map(|v| v.replace('%', "")),
             "is" if self.text(at + 1) == "null" => return vec![None],
             "in" => {
-                let (mut list, mut next) = (Vec::new(), at + 1);
+                let mut list = Vec::new();
+                let mut next = at + 1;
                 while ["(", ","].contains(&self.text(next)) {
                     let Some((value, end)) = self.constant(next + 1, 0.0) else {
                         break;

@@ -70,7 +70,8 @@ impl Sample<'_> {
     }
 
     fn row(&mut self, table_ref: usize) -> Row {
-        let (tables, conditions) = (self.tables, self.conditions);
+        let tables = self.tables;
+        let conditions = self.conditions;
         let table = &tables[conditions.uses[table_ref].table];
         let mut row = Vec::new();
         for (n, column) in table.columns.iter().enumerate() {

@@ -63,7 +63,8 @@ impl Table {
         }
         let indexed = self.columns.iter().filter(|c| c.is_indexed);
         parts.extend(indexed.map(|c| format!("KEY ({})", c.name)));
-        let (name, parts) = (&self.name, parts.join(", "));
+        let name = &self.name;
+        let parts = parts.join(", ");
         format!("CREATE TABLE {name} ({parts}) COMMENT 'shard by {rule}'")
     }
 }

@@ -33,7 +33,8 @@ pub(super) fn shards(s: &Session, catalog: &Catalog) -> Rows {
 }
 
 pub(super) fn instances(s: &Session, catalog: &Catalog) -> Rows {
-    let (shared, mut rows) = (&s.worker.shared, Vec::new());
+    let shared = &s.worker.shared;
+    let mut rows = Vec::new();
     for shard in catalog.shards.values() {
         rows.extend(shard.instances().iter().map(|instance| {
             let seen = shared
@@ -83,7 +84,8 @@ pub(super) fn pools(replies: &PeerReplies<Counters>) -> Rows {
 /// Returns the in-doubt branches, and one row for each shard that could not be queried.
 pub(super) fn global_transactions(catalog: &Catalog, found: &InDoubtList) -> Rows {
     let waiting = found.branches.iter().map(|branch| {
-        let (gid, shard) = (branch.xid.gid, branch.xid.shard);
+        let gid = branch.xid.gid;
+        let shard = branch.xid.shard;
         vec![
             gid.to_string().into(),
             catalog.shard_name(gid.coordinator()).into(),

@@ -42,14 +42,16 @@ impl ReopenRewriter<'_, '_> {
         inside: &[TableInstanceId],
         copy: &str,
     ) -> Result<Vec<u8>, &'static str> {
-        let (one, tokens) = (&self.a.instances[one], self.a.tokens);
+        let one = &self.a.instances[one];
+        let tokens = self.a.tokens;
         let first = one.tokens.and_then(|at| tokens.get(at.start as usize));
         let name = first.and_then(|t| name_of(self.text, *t)).ok_or(TWICE)?;
         let place = self
             .definition(&name)
             .filter(|at| self.may_repeat(*at))
             .ok_or(TWICE)?;
-        let (bytes, mut splices) = (place.bytes(tokens), Splices::default());
+        let bytes = place.bytes(tokens);
+        let mut splices = Splices::default();
         splices.replace(tokens[place.start as usize].range(), copy);
         for i in inside {
             self.rename(&self.a.instances[*i], &name, copy, &mut splices)?;

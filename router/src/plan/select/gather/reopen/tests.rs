@@ -29,7 +29,8 @@ fn catalog() -> Catalog {
 }
 
 fn with<T>(sql: &str, f: impl FnOnce(PlanContext<'_>, &[Token]) -> T) -> T {
-    let (mode, flavor) = (LexMode::default(), Flavor::default());
+    let mode = LexMode::default();
+    let flavor = Flavor::default();
     let lexed = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
     let catalog = catalog();
     let ctx = PlanContext {

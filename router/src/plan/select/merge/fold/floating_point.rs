@@ -76,7 +76,8 @@ impl<'a> MergePlanner<'_, 'a> {
         {
             return None;
         }
-        let (order, tokens) = (self.order_of_rows(Vec::new())?, call.arguments?);
+        let order = self.order_of_rows(Vec::new())?;
+        let tokens = call.arguments?;
         // As text, FLOAT and DOUBLE(m,d) have fewer digits than their product with 1e0.
         let value = self.add_column(Hidden::around("MAX(({}) * 1e0)", tokens));
         let round = wrapped.round.map(|digits| {

@@ -142,7 +142,8 @@ impl<'a> MergePlanner<'_, 'a> {
     }
 
     fn places(&self, call: &Call) -> Option<ConcatTokens> {
-        let (outline, all) = (self.a.outline.as_ref()?, call.arguments?);
+        let outline = self.a.outline.as_ref()?;
+        let all = call.arguments?;
         // These keywords cannot be identifiers, and the call has no subquery.
         let find = |words: &[&str]| (all.start..all.end).find(|at| outline.is_word(*at, words));
         let literal = |word, kind| match find(&[word]) {
