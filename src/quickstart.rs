@@ -63,7 +63,7 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
     if args.start_servers {
         let shards = servers::start(&dir, 0, &args.shard_option, print_line)?;
         postgres::start(&dir, 0, print_line)?;
-        return replicas::start(args, &dir, (&shards, 0), print_line).map(drop);
+        return replicas::start(args, &dir, &shards, 0, print_line).map(drop);
     }
     if let Some(pid) = still_running(&dir) {
         bail!(
@@ -214,7 +214,7 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     };
     let servers = servers::start(dir, count, &args.shard_option, print_line)?;
     let wanted = args.replicas.unwrap_or(0).into();
-    let replicas = replicas::start(args, dir, (&servers, wanted), print_line)?;
+    let replicas = replicas::start(args, dir, &servers, wanted, print_line)?;
     let postgres = postgres::start(dir, args.postgres, print_line)?;
     let port = args.admin_port.to_string();
     std::fs::write(dir.join(ADMIN_PORT_FILE), port)?;

@@ -35,7 +35,8 @@ impl LoginLog {
     pub(crate) async fn record_failure(
         &self,
         at: &str,
-        (name, client): (&str, SocketAddr),
+        name: &str,
+        client: SocketAddr,
         refusal: LoginRefusal,
     ) {
         let name = String::from_iter(name.chars().take(NAME_CHARS_MAX));

@@ -159,22 +159,21 @@ async fn attempt(cx: &JobContext, job: &BackupJob, number: u32) -> Result<(), Ba
                 ManifestKind::Manual
             };
             // A replica that fails again and again must not prevent backups.
-            create(cx, &repository, (kind, *options), number < ATTEMPTS_MAX / 2).await
+            create(cx, &repository, kind, *options, number < ATTEMPTS_MAX / 2).await
         }
         BackupTask::Verify { backup, .. } => {
             maintenance::verify(&repository, backup.as_deref(), &cx.progress).await
         }
         BackupTask::Delete(name) => maintenance::delete(&repository, name).await,
-        BackupTask::Schedule(plan) => {
-            schedule::run(cx, &repository, (&job.destination, plan)).await
-        }
+        BackupTask::Schedule(plan) => schedule::run(cx, &repository, &job.destination, plan).await,
     }
 }
 
 async fn create(
     cx: &JobContext,
     repository: &Repository,
-    (kind, options): (ManifestKind, BackupOptions),
+    kind: ManifestKind,
+    options: BackupOptions,
     uses_replicas: bool,
 ) -> Result<(), BackupError> {
     cx.check_repository(repository).await?;

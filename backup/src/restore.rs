@@ -242,8 +242,7 @@ impl ClusterRestore {
             )
             .map(async |(target, chain)| {
                 let loaded =
-                    loader::load(&self.repository, (chain, base_of(chain)?), target, progress)
-                        .await;
+                    loader::load(&self.repository, chain, base_of(chain)?, target, progress).await;
                 loaded.map_err(|error| error.on(&target.label))
             });
         let dumps = postgres
@@ -276,7 +275,7 @@ impl ClusterRestore {
     ) -> Result<RestoreReport, BackupError> {
         let point = self.plan()?.point;
         let state = self.read_state(point).await?;
-        metadata_only::recover((point, state), login, (dry_run, force)).await?;
+        metadata_only::recover(point, state, login, (dry_run, force)).await?;
         self.report()
     }
 

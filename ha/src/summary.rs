@@ -41,7 +41,8 @@ impl Topology {
     /// Summarizes the latest probe of an instance or, in a shard without replicas, the latest health check.
     pub fn summary(
         &self,
-        (catalog, handles): (&Catalog, &ShardDirectory),
+        catalog: &Catalog,
+        handles: &ShardDirectory,
         shard: &Shard,
         instance: &Instance,
     ) -> InstanceSummary {
@@ -75,7 +76,7 @@ impl Topology {
             }
             Some((Ok(status), lag)) => InstanceSummary {
                 lag,
-                ..of_replica(catalog, (shard, instance), status)
+                ..of_replica(catalog, shard, instance, status)
             },
         };
         if let Some(text) = blocked.or(problem.map(|p| &p.text)) {
@@ -102,7 +103,8 @@ fn of_primary(shard: &Shard, status: &ServerStatus, is_serving: bool) -> Instanc
 
 fn of_replica(
     catalog: &Catalog,
-    (shard, replica): (&Shard, &Instance),
+    shard: &Shard,
+    replica: &Instance,
     status: &ServerStatus,
 ) -> InstanceSummary {
     let primary = shard.primary();

@@ -242,7 +242,8 @@ impl std::ops::Deref for CachedPlan {
 impl CachedPlan {
     /// Plans a statement.
     pub(crate) fn make(
-        (ctx, calls): (PlanContext<'_>, StoredCalls),
+        ctx: PlanContext<'_>,
+        calls: StoredCalls,
         text_keys: Rc<TextKeyCache>,
         resharded: &ReshardedTables,
         text: &[u8],

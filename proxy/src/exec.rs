@@ -219,7 +219,7 @@ fn new_plan(
         known.next(catalog).into()
     };
     let ctx = client.plan_context(worker, catalog);
-    CachedPlan::make((ctx, calls), worker.text_keys.clone(), &moving, text, lexed)
+    CachedPlan::make(ctx, calls, worker.text_keys.clone(), &moving, text, lexed)
 }
 
 /// Picks a shard for work that any shard can do. Prefers one that the session already uses, otherwise chooses

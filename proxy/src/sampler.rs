@@ -253,7 +253,7 @@ impl Sampler {
                     return prober.sample_servers(&primaries).await;
                 }
                 prober
-                    .sample(&threads, began, (&catalog, shared.flavor()))
+                    .sample(&threads, began, &catalog, shared.flavor())
                     .await
             };
             let sample = tokio::time::timeout(SAMPLE_TIMEOUT, sample)

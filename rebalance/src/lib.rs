@@ -85,11 +85,7 @@ impl ReshardError {
 
     /// Turns a server's refusal of a row into the permanent error that ends a rebuild. `row` identifies the
     /// row of `table`, which replaces its `shadow` table in the message. Other errors are returned unchanged.
-    pub(crate) fn for_unfit_row(
-        self,
-        (table, shadow): (&TableName, &TableName),
-        row: &str,
-    ) -> Self {
+    pub(crate) fn for_unfit_row(self, table: &TableName, shadow: &TableName, row: &str) -> Self {
         if self.data_error.is_none() || self.is_permanent {
             return self;
         }

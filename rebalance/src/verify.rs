@@ -55,7 +55,8 @@ impl Verifier {
                 self.conns.on(*source).await?,
                 table,
                 &serving,
-                (low, CHUNK_ROWS),
+                low,
+                CHUNK_ROWS,
             )
             .await?;
             if high.is_some() {
@@ -63,13 +64,8 @@ impl Verifier {
             }
         }
         let rows = table.key.between(low, high.as_deref());
-        let mismatches = find_mismatches(
-            &mut self.conns,
-            (n, table),
-            (&table.sources, &serving),
-            &rows,
-        )
-        .await?;
+        let mismatches =
+            find_mismatches(&mut self.conns, n, table, (&table.sources, &serving), &rows).await?;
         Ok((high, mismatches))
     }
 
@@ -77,7 +73,8 @@ impl Verifier {
     /// of one side, a source or a target, and compares those rows by key.
     async fn compare_listed(
         &mut self,
-        (n, side): (usize, usize),
+        n: usize,
+        side: usize,
         low: Option<&[Literal]>,
     ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
         let shared = self.shared.clone();
@@ -180,9 +177,7 @@ impl VerifyPass {
             .is_some_and(|c| c.is_key_recollated);
         let has_more_sides = is_listed && self.side + 1 < table.sources.len() + table.targets.len();
         let (high, more) = if is_listed {
-            verifier
-                .compare_listed((self.table, self.side), low)
-                .await?
+            verifier.compare_listed(self.table, self.side, low).await?
         } else {
             verifier.compare_chunk(self.table, low).await?
         };

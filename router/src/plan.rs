@@ -204,9 +204,9 @@ impl PlannedStatement {
     ) -> Self {
         let tokens = &lexed.tokens[..];
         let all = referenced_tables(ctx.catalog, ctx.database, text, tokens);
-        let used = routing::unused_views::without(ctx, (text, tokens), &statement, &all);
+        let used = routing::unused_views::without(ctx, text, tokens, &statement, &all);
         let names = used.as_ref().unwrap_or(&all);
-        let mut flags = statement_flags(ctx, (text, tokens), &statement, names, calls);
+        let mut flags = statement_flags(ctx, text, tokens, &statement, names, calls);
         let privileges = RequiredPrivileges::of(ctx, text, tokens, &statement, &all, flags);
         let planner = Planner {
             ctx,
@@ -282,7 +282,8 @@ fn depends_on_digest_only(statement: &Statement) -> bool {
 /// Derives a statement's flags from its tokens, its kind and its tables.
 fn statement_flags(
     ctx: PlanContext<'_>,
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     statement: &Statement,
     names: &ReferencedTables,
     calls: StoredCalls,
@@ -300,7 +301,7 @@ fn statement_flags(
         let triggers = undo_trigger_filter::replaced(ctx.database, text, tokens, ctx.flavor);
         flags.session_values |= !triggers.is_empty();
     }
-    flags.stored_code = stored_code::may_run(ctx, (text, tokens), statement, names, calls);
+    flags.stored_code = stored_code::may_run(ctx, text, tokens, statement, names, calls);
     let reads = matches!(
         statement,
         Statement::Query | Statement::Do | Statement::Explain(_)

@@ -175,7 +175,7 @@ impl ServerConn {
                 .await?;
             let rows = list.text_rows().map_err(|e| conn.broken(e))?;
             if let Some(list) = rows.first().and_then(|r| r.first()) {
-                tracked_variables::put((host, port, &version), list);
+                tracked_variables::put(host, port, &version, list);
             }
         }
         Ok(conn)

@@ -33,11 +33,11 @@ impl ShardError {
 /// Builds the ERR packet for an error from the error catalogue.
 pub fn err_packet(error: &ClientError) -> ErrPacket {
     let code = error.code();
-    packet_of((code.number, code.sqlstate), error.to_string())
+    packet_of(code.number, code.sqlstate, error.to_string())
 }
 
 /// Builds an ERR packet from its parts. Outside the catalogue, this is only for a server's error that a job
 /// has stored.
-pub fn packet_of((code, sqlstate): (u16, &str), message: String) -> ErrPacket {
+pub fn packet_of(code: u16, sqlstate: &str, message: String) -> ErrPacket {
     ErrPacket::new(code, sqlstate, message)
 }

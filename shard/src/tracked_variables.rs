@@ -23,7 +23,7 @@ pub(crate) fn list_of(host: &Arc<str>, port: u16, version: &str) -> Option<Arc<s
 }
 
 /// Caches a server's list.
-pub(crate) fn put((host, port, version): (&Arc<str>, u16, &str), list: &str) {
+pub(crate) fn put(host: &Arc<str>, port: u16, version: &str, list: &str) {
     let mut known = known();
     if known.len() >= SERVERS_MAX {
         known.clear();

@@ -27,7 +27,8 @@ pub(super) fn count(dir: &Path, shard: usize) -> usize {
 pub(super) fn start(
     args: &QuickstartArgs,
     dir: &Path,
-    (shards, wanted): (&[Server], usize),
+    shards: &[Server],
+    wanted: usize,
     print_line: fn(&str),
 ) -> Result<Vec<Server>> {
     let mut numbers = Vec::new();

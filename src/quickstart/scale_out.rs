@@ -76,7 +76,7 @@ pub(super) fn add_shards(
         .replicas
         .map_or_else(|| replicas::count(dir, 1), usize::from);
     let shards = all.get(usize::from(known)..).unwrap_or_default();
-    let started = replicas::start(args, dir, (shards, wanted), |_| {})?;
+    let started = replicas::start(args, dir, shards, wanted, |_| {})?;
     runtime.block_on(replicas::attach(dir, &admin, &started, print_line))?;
     if args.spread {
         print_line("rebalancing the rows across all shards");

@@ -287,7 +287,7 @@ async fn serve(
     let shards = shards::open(&known, config.shards_just_started, timing, &service, &own);
     let (directory, later) = shards.await?;
     let postgres = config.postgres.as_ref();
-    shards::open_postgres(postgres, &directory, timing, (&service, &own)).await?;
+    shards::open_postgres(postgres, &directory, timing, &service, &own).await?;
     let tls = client_tls(&config, tls)?;
     let listener = admin_listener(config.admin.listen).await?;
     let observing = observing(&config, clients);

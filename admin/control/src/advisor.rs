@@ -60,7 +60,7 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
     let known = catalog.clone();
     let flavor = cluster.flavor();
     let name = database.clone();
-    let workload = Arc::new(compute(move || Workload::of((&known, flavor), &name, digests)).await?);
+    let workload = Arc::new(compute(move || Workload::of(&known, flavor, &name, digests)).await?);
     let file = match &request.rules_file {
         Some(text) => {
             let file = rules_file::parse(cluster, &database, text)?;
@@ -68,7 +68,7 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
             file
         }
         None => {
-            propose(cluster, &catalog, (&sizes, &workload), &mut advice).await?;
+            propose(cluster, &catalog, &sizes, &workload, &mut advice).await?;
             // What is evaluated is exactly what the user gets.
             rules_file::parse(cluster, &database, &report::rules_file(&advice))?
         }
@@ -138,7 +138,8 @@ fn rules_of(file: &RulesFile) -> Vec<AdvisedRule> {
 async fn propose(
     cluster: &Cluster,
     catalog: &Arc<Catalog>,
-    (sizes, workload): (&Sizes, &Arc<Workload>),
+    sizes: &Sizes,
+    workload: &Arc<Workload>,
     advice: &mut ShardingAdvice,
 ) -> Result<(), MetaError> {
     let rows = |t: &Arc<Table>| (t.clone(), sizes.get(&t.name.table).map_or(0, |size| size.0));

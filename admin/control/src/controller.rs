@@ -57,7 +57,7 @@ fn reshard_step(job: u64, step: ReshardStep) -> Change {
     Change::Catalog(Command::Reshard { job, driver, step })
 }
 
-fn put_server((name, host, port): (String, String, u16), is_external: bool) -> Change {
+fn put_server(name: String, host: String, port: u16, is_external: bool) -> Change {
     Change::Catalog(if is_external {
         Command::PutExternalServer { name, host, port }
     } else {
@@ -503,7 +503,7 @@ impl Controller {
                 notes = self
                     .validate_server((&name, &host, port), (force, external))
                     .await?;
-                put_server((name, host, port), external)
+                put_server(name, host, port, external)
             }
             AdminCommand::PutPostgresShard { shard } => {
                 return self.admit_postgres(shard, dry_run).await;

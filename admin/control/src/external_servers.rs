@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 /// Creates a handle for each external server in the catalog and releases the servers that were removed.
 pub(crate) fn sync_handles<'a>(
-    (cluster, catalog): (&Cluster, &Catalog),
+    cluster: &Cluster,
+    catalog: &Catalog,
     account: impl Fn(&str) -> Option<&'a ShardConfig>,
     timing: (Timeouts, HealthTiming),
 ) {

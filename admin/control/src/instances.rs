@@ -38,7 +38,7 @@ pub(crate) async fn change(
             port,
             zone,
         } => {
-            return add(cluster, first_replica_notes, &shard, (&host, port), &zone).await;
+            return add(cluster, first_replica_notes, &shard, &host, port, &zone).await;
         }
         R::EvacuateZone { zone, evacuated } => {
             return Ok((
@@ -81,7 +81,8 @@ async fn add(
     cluster: &Cluster,
     first_replica_notes: BoxFuture<Vec<String>>,
     shard: &str,
-    (host, port): (&str, u16),
+    host: &str,
+    port: u16,
     zone: &str,
 ) -> Result<(Change, Vec<String>), MetaError> {
     let command = |provision| {
@@ -98,7 +99,7 @@ async fn add(
     catalog.apply(&command(false))?;
     let found = catalog.shard_named(shard);
     let found = found.ok_or_else(|| Rejected::Missing(format!("shard {shard}")))?;
-    let checked = check_server(cluster, (&catalog, found), (host, port)).await;
+    let checked = check_server(cluster, &catalog, found, (host, port)).await;
     let (admission, mut notes) = checked.map_err(|errors| {
         let list = errors.join("\n  - ");
         refused(format!(
@@ -116,7 +117,8 @@ async fn add(
 /// Checks a prospective replica and its primary. Returns the decision with warnings, or all errors.
 async fn check_server(
     cluster: &Cluster,
-    (catalog, shard): (&Catalog, &Shard),
+    catalog: &Catalog,
+    shard: &Shard,
     address: (&str, u16),
 ) -> Result<(Admission, Vec<String>), Vec<String>> {
     let login = (cluster.logins)(&shard.name).map_err(|why| vec![why])?;
@@ -149,7 +151,7 @@ async fn check_server(
         }
     }
     let primary = members.first().ok_or_else(Vec::new)?;
-    let admission = checks::admission((catalog, shard), &new, primary);
+    let admission = checks::admission(catalog, shard, &new, primary);
     let mut errors = Vec::from_iter(admission.clone().err().map(|why| new.about(&why)));
     if shard.replication.failover != FailoverMode::External {
         let provisions = admission == Ok(Admission::Provision);

@@ -34,7 +34,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
         };
         let search = async {
             let mut connections = open(cluster, &catalog).await?;
-            find_orphans(&mut connections, (child, parent), key).await
+            find_orphans(&mut connections, child, parent, key).await
         };
         out.push(match timeout_at(deadline, search).await {
             Ok(Ok((orphans, is_complete))) => finding(subject, key, &orphans, is_complete),
@@ -80,7 +80,8 @@ fn holders(table: &Table, connections: &Connections) -> Vec<ShardId> {
 /// Returns the values that no parent row has, and whether all values were checked.
 async fn find_orphans(
     connections: &mut Connections,
-    (child, parent): (&Table, &Table),
+    child: &Table,
+    parent: &Table,
     key: &ForeignKey,
 ) -> Result<(Vec<Vec<String>>, bool), ShardError> {
     let mut orphans = Vec::new();
@@ -94,22 +95,20 @@ async fn find_orphans(
             is_complete = false;
             continue;
         };
-        let mut values = conn
-            .highest_values((child, &key.columns), VALUES_MAX)
-            .await?;
+        let mut values = conn.highest_values(child, &key.columns, VALUES_MAX).await?;
         is_complete &= values.len() < VALUES_MAX;
         for (_, conn) in connections
             .iter_mut()
             .filter(|(id, _)| parents.contains(id))
         {
             values = conn
-                .missing_values((&parent.name, &key.referred), &values)
+                .missing_values(&parent.name, &key.referred, &values)
                 .await?;
         }
         // The children may have been deleted since, before their parent.
         if let Some(conn) = connections.get_mut(&shard) {
             let deleted = conn
-                .missing_values((&child.name, &key.columns), &values)
+                .missing_values(&child.name, &key.columns, &values)
                 .await?;
             orphans.extend(values.into_iter().filter(|value| !deleted.contains(value)));
         }

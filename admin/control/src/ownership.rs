@@ -82,7 +82,8 @@ fn name_of(catalog: &Catalog, shard: u32) -> String {
 pub(crate) async fn inspect_identity(
     subject: &str,
     login: &Login,
-    (catalog, shard): (&Catalog, ShardId),
+    catalog: &Catalog,
+    shard: ShardId,
 ) -> Result<Option<Finding>, ShardError> {
     let place = ManagementConn::connect(login).await?.shard_number().await?;
     let text = match place {

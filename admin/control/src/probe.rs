@@ -101,7 +101,7 @@ pub(crate) async fn probe(
         }
     }
     if let Some(known) = catalog.shard_named(&account.name) {
-        let identity = ownership::inspect_identity(&subject, &login, (&catalog, known.id)).await;
+        let identity = ownership::inspect_identity(&subject, &login, &catalog, known.id).await;
         out.extend(or_unverified(&subject, "the server's identity", identity));
         if known.primary().address() != (&*login.host, login.port) {
             out.extend(promotion::inspect(cluster, &subject, &login).await);

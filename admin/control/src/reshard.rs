@@ -120,7 +120,8 @@ async fn examine(
     let jobs = plan_jobs(
         &cross_engine.catalog,
         flavor,
-        (request, &weighted),
+        request,
+        &weighted,
         &mut planning,
     );
     let mut jobs = cross_engine.attach_to(jobs).map_err(refused)?;
@@ -273,7 +274,8 @@ fn estimate_notes(found: &PreflightReport) -> Vec<String> {
 fn plan_jobs(
     catalog: &Catalog,
     flavor: Flavor,
-    (request, weighted): (&ReshardParams, &[WeightedGroup]),
+    request: &ReshardParams,
+    weighted: &[WeightedGroup],
     obstacles: &mut Vec<String>,
 ) -> Result<Vec<NewReshard>, String> {
     if let ReshardOperation::Remove { shard } = &request.operation {
@@ -296,7 +298,7 @@ fn plan_jobs(
         } => {
             let change = |f: &Function, to| with_partition_on(f, partition, to);
             let what = format!("partition {partition}");
-            vec![plan_partition_move(catalog, (table, &what), shard, change)?]
+            vec![plan_partition_move(catalog, table, &what, shard, change)?]
         }
         ReshardOperation::Slots {
             table,
@@ -307,10 +309,10 @@ fn plan_jobs(
             let change =
                 |f: &Function, to| with_slots_on(f, *first..=*last, to).map_err(|e| e.to_string());
             let what = format!("slots {first}-{last}");
-            vec![plan_partition_move(catalog, (table, &what), shard, change)?]
+            vec![plan_partition_move(catalog, table, &what, shard, change)?]
         }
         ReshardOperation::Key { table, key, shard } => {
-            vec![plan_key_move(catalog, (table, key), shard)?]
+            vec![plan_key_move(catalog, table, key, shard)?]
         }
         ReshardOperation::Rules { .. } | ReshardOperation::RulesFile { .. } => {
             vec![plan_rules(catalog, &request.rules, obstacles)?]
@@ -374,7 +376,8 @@ fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
 /// Plans moving `what` (a partition or a slot range) of the table group of `table` to another shard.
 fn plan_partition_move(
     catalog: &Catalog,
-    (table, what): (&str, &str),
+    table: &str,
+    what: &str,
     shard: &str,
     change: impl Fn(&Function, ShardId) -> Result<Function, String>,
 ) -> Result<(String, Vec<TableMove>), String> {
@@ -391,7 +394,8 @@ fn plan_partition_move(
 /// Plans moving one key of the table group of `table` to another shard.
 fn plan_key_move(
     catalog: &Catalog,
-    (table, key): (&str, &str),
+    table: &str,
+    key: &str,
     shard: &str,
 ) -> Result<(String, Vec<TableMove>), String> {
     let to = shard_id(catalog, shard)?;

@@ -506,7 +506,7 @@ async fn start_reshard(
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
     match params.operation.clone() {
         ReshardOperation::RulesFile { database, text } => {
-            reshard::rules_file::start(cluster, (&database, &text), params).await
+            reshard::rules_file::start(cluster, &database, &text, params).await
         }
         _ => reshard::start(cluster, params).await,
     }

@@ -300,7 +300,8 @@ pub async fn open_postgres(
     config: Option<&PostgresConfig>,
     shards: &ShardDirectory,
     timing: ShardTiming,
-    (service, own): (&Service, &OwnAccounts),
+    service: &Service,
+    own: &OwnAccounts,
 ) -> Result<(), OpenShardsError> {
     let meta = service.handle();
     let catalog = meta.watch().borrow().clone();
@@ -437,7 +438,8 @@ impl CatalogWatcher {
             self.release_removed(&catalog);
             let timing = (self.timing.timeouts, self.timing.health);
             external_servers::sync_handles(
-                (&self.cluster, &catalog),
+                &self.cluster,
+                &catalog,
                 |name| self.account(name),
                 timing,
             );

@@ -92,7 +92,7 @@ async fn authenticate(
     {
         let name = credentials.as_ref().map_or("", |(name, _)| name.as_str());
         let log = &app.login_log;
-        log.record_failure("API", (name, client), refusal).await;
+        log.record_failure("API", name, client, refusal).await;
     }
     checked.map_err(|refusal| match refusal {
         LoginRefusal::Invalid => api_error(MetaError::Unauthorized),

@@ -40,7 +40,7 @@ fn view(state: &MetaState, record: &JobRecord) -> JobView {
     if let Some(job) = state.catalog.jobs.get(&record.job) {
         add_shard_progress(&mut view, state, job);
     } else if let Some(reshard) = state.catalog.reshards.get(&record.job) {
-        add_reshard_progress(&mut view, state, (record.job, reshard));
+        add_reshard_progress(&mut view, state, record.job, reshard);
     } else if let Some(lease) = state
         .catalog
         .job_leases()
@@ -89,7 +89,7 @@ fn add_copy_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {
     }
 }
 
-fn add_reshard_progress(view: &mut JobView, state: &MetaState, (id, reshard): (JobId, &Reshard)) {
+fn add_reshard_progress(view: &mut JobView, state: &MetaState, id: JobId, reshard: &Reshard) {
     view.owner = owner_name(state, reshard.driver);
     if reshard.spec.goal == Goal::Finished && !reshard.phase.is_cut_over() {
         view.state = "cancelling".to_string();

@@ -263,8 +263,7 @@ pub(super) async fn log_in(
     let identity = match checked {
         Ok(identity) => identity,
         Err(refusal) => {
-            log.record_failure("dashboard", (name, client), refusal)
-                .await;
+            log.record_failure("dashboard", name, client, refusal).await;
             let (status, error) = match refusal {
                 LoginRefusal::Invalid => {
                     (StatusCode::UNAUTHORIZED, "Invalid name, password or token.")

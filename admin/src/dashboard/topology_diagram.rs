@@ -207,7 +207,7 @@ fn columns(rows: &[ShardRow<'_>]) -> BTreeMap<String, Column> {
 }
 
 impl Diagram {
-    fn add_node(&mut self, (x, y): (usize, usize), node: &Node) {
+    fn add_node(&mut self, x: usize, y: usize, node: &Node) {
         let name_chars = if node.role.is_empty() { 19 } else { 12 };
         self.nodes.push(PlacedNode {
             x,
@@ -226,7 +226,7 @@ impl Diagram {
         for (n, node) in nodes.iter().enumerate() {
             let left = x + GAP + (n % PER_LINE) * STEP;
             let top = 1 + CAPTION + (n / PER_LINE) * (NODE_HEIGHT + GAP);
-            self.add_node((left, top), node);
+            self.add_node(left, top, node);
         }
         let width = nodes.len().clamp(1, PER_LINE) * STEP + GAP;
         let height = CAPTION + nodes.len().div_ceil(PER_LINE).max(1) * (NODE_HEIGHT + GAP);
@@ -290,7 +290,7 @@ impl Diagram {
                 caption: format!("Shard {}", shorten(&row.shard.name, 12)),
                 class: "shard",
             });
-            self.add_instances(row, &columns, (x, y), trunk_top);
+            self.add_instances(row, &columns, x, y, trunk_top);
         }
         self.width = self.width.max(ZONES_X + zones_width + wrapped + 1);
         self.height = bottom + 1;
@@ -301,7 +301,8 @@ impl Diagram {
         &mut self,
         row: &ShardRow<'_>,
         columns: &BTreeMap<String, Column>,
-        (x, y): (usize, usize),
+        x: usize,
+        y: usize,
         trunk_top: usize,
     ) {
         let top = y + CAPTION;
@@ -311,7 +312,7 @@ impl Diagram {
             let slot = earlier.filter(|i| i.zone == instance.zone).count();
             let offset = columns.get(&instance.zone).map_or(0, |c| c.offset);
             let left = x + GAP + offset + slot * STEP;
-            self.add_node((left, top), &instance_node(row.shard, instance));
+            self.add_node(left, top, &instance_node(row.shard, instance));
             lefts.push(left);
         }
         let Some(primary) = row.instances.iter().position(|i| i.is_primary()) else {

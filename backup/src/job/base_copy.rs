@@ -91,7 +91,8 @@ async fn current_replica<'s>(
 /// Copies `instance` into new files.
 pub(super) async fn take(
     cx: &JobContext,
-    (shard, instance): (&Shard, &Instance),
+    shard: &Shard,
+    instance: &Instance,
     method: BackupMethod,
     files: &FileWriter<'_>,
 ) -> Result<BaseCopy, BackupError> {
@@ -102,8 +103,8 @@ pub(super) async fn take(
     };
     let mut chunks = ChunkWriter::new(files, (&shard.name, extension));
     let position = match method {
-        BackupMethod::Logical => Some(dump(cx, (shard, instance), &mut chunks).await?),
-        BackupMethod::Physical => physical::copy(cx, (shard, instance), &mut chunks).await?,
+        BackupMethod::Logical => Some(dump(cx, shard, instance, &mut chunks).await?),
+        BackupMethod::Physical => physical::copy(cx, shard, instance, &mut chunks).await?,
     };
     Ok(BaseCopy {
         method,
@@ -137,7 +138,8 @@ impl StatementSink for DumpSink<'_, '_> {
 
 async fn dump(
     cx: &JobContext,
-    (shard, instance): (&Shard, &Instance),
+    shard: &Shard,
+    instance: &Instance,
     chunks: &mut ChunkWriter<'_>,
 ) -> Result<GtidSet, BackupError> {
     let progress = &cx.progress;

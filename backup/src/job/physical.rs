@@ -69,7 +69,8 @@ pub(super) async fn mark(
 /// Stores the command's output. Returns the copy's position on MariaDB; a MySQL clone reports its own.
 pub(super) async fn copy(
     cx: &JobContext,
-    (shard, instance): (&Shard, &Instance),
+    shard: &Shard,
+    instance: &Instance,
     chunks: &mut ChunkWriter<'_>,
 ) -> Result<Option<GtidSet>, BackupError> {
     let mut child = Command::new("sh")

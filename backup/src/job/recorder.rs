@@ -159,7 +159,7 @@ impl<'c> Recorder<'c> {
             let copies = new.map(async |(shard, start)| {
                 let copy = async {
                     let instance = base_copy::source(cx, shard, uses_replicas).await?;
-                    base_copy::take(cx, (shard, instance), method, files).await
+                    base_copy::take(cx, shard, instance, method, files).await
                 };
                 let base = copy
                     .await
@@ -209,7 +209,7 @@ async fn extend(
     if !track.at.contains(target) {
         // The server closes a connection that is not read for a while.
         let reused = match &mut track.tail {
-            Some(tail) => copy_from(tail, (&track.at, target), name, files).await.ok(),
+            Some(tail) => copy_from(tail, &track.at, target, name, files).await.ok(),
             None => None,
         };
         (track.at, binlog) = match reused {
@@ -218,7 +218,7 @@ async fn extend(
                 let tail = track
                     .tail
                     .insert(BinlogTail::open(cx, name, &track.at).await?);
-                copy_from(tail, (&track.at, target), name, files).await?
+                copy_from(tail, &track.at, target, name, files).await?
             }
         };
     }
@@ -234,12 +234,13 @@ async fn extend(
 
 async fn copy_from(
     tail: &mut BinlogTail,
-    (from, target): (&GtidSet, &GtidSet),
+    from: &GtidSet,
+    target: &GtidSet,
     shard: &str,
     files: &FileWriter<'_>,
 ) -> Result<(GtidSet, Vec<StoredFile>), BackupError> {
     let mut at = from.clone();
-    let binlog = tail.copy((&mut at, target), shard, files).await?;
+    let binlog = tail.copy(&mut at, target, shard, files).await?;
     Ok((at, binlog))
 }
 

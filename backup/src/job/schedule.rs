@@ -44,7 +44,8 @@ struct ScheduleRun<'a> {
 pub(super) async fn run(
     cx: &JobContext,
     repository: &Repository,
-    (destination, schedule): (&BackupDestination, &BackupSchedule),
+    destination: &BackupDestination,
+    schedule: &BackupSchedule,
 ) -> Result<(), BackupError> {
     cx.check_repository(repository).await?;
     let run = ScheduleRun {

@@ -62,7 +62,8 @@ impl BinlogTail {
     /// binlog that `mariadb-binlog` or `mysqlbinlog` can print.
     pub(super) async fn copy(
         &mut self,
-        (at, target): (&mut GtidSet, &GtidSet),
+        at: &mut GtidSet,
+        target: &GtidSet,
         shard: &str,
         files: &FileWriter<'_>,
     ) -> Result<Vec<StoredFile>, BackupError> {

@@ -50,7 +50,8 @@ fn malformed(file: &StoredFile) -> BackupError {
 /// Returns notes about the views and accounts that could not be restored.
 pub(super) async fn load(
     repository: &Repository,
-    (chain, base): (&ShardChain<'_>, &BaseCopy),
+    chain: &ShardChain<'_>,
+    base: &BaseCopy,
     target: &mut RestoreTarget,
     progress: &TransferProgress,
 ) -> Result<Vec<String>, BackupError> {
@@ -75,7 +76,7 @@ pub(super) async fn load(
         let mut files = std::pin::pin!(read(repository, base.files.iter()));
         while let Some(content) = files.next().await {
             let (file, content) = content?;
-            run_dump(&mut conn, (file, &content), &own_accounts, &mut skipped).await?;
+            run_dump(&mut conn, file, &content, &own_accounts, &mut skipped).await?;
             progress.advance(file.bytes).await;
         }
     } else {
@@ -116,7 +117,8 @@ pub(super) async fn load(
 
 async fn run_dump(
     conn: &mut InstanceConn,
-    (file, mut content): (&StoredFile, &[u8]),
+    file: &StoredFile,
+    mut content: &[u8],
     own_accounts: &HashSet<String>,
     skipped: &mut BTreeMap<String, String>,
 ) -> Result<(), BackupError> {

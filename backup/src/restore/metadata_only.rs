@@ -18,7 +18,8 @@ const SERVER_ID: u32 = 0xDFFF_FFFF;
 const STATEMENT_CHARS: usize = 100;
 
 pub(super) async fn recover(
-    (point, mut state): (&RestorePoint, State),
+    point: &RestorePoint,
+    mut state: State,
     login: &InstanceLogin,
     (dry_run, force): (bool, bool),
 ) -> Result<(), BackupError> {
@@ -35,7 +36,7 @@ pub(super) async fn recover(
             if !force {
                 let from = part.gtids.parse().map_err(failed)?;
                 let to = conn.executed().await?;
-                let unchanged = check_no_schema_change((shard, login), from, &to).await;
+                let unchanged = check_no_schema_change(shard, login, from, &to).await;
                 unchanged.map_err(|e| {
                     BackupError::Refused(format!("{e}; restore the whole cluster, or pass --force"))
                 })?;
@@ -73,7 +74,8 @@ async fn check_primary(conn: &mut InstanceConn, cluster: &str) -> Result<(), Bac
 
 /// Reads the binlog since the restore point. After a schema change or a cutover, the catalog is outdated.
 async fn check_no_schema_change(
-    (shard, account): (&Shard, &InstanceLogin),
+    shard: &Shard,
+    account: &InstanceLogin,
     mut at: GtidSet,
     end: &GtidSet,
 ) -> Result<(), BackupError> {

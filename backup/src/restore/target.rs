@@ -99,7 +99,7 @@ impl RestoreTarget {
             }
             match base.method {
                 BackupMethod::Logical => check_empty(&mut conn).await?,
-                BackupMethod::Physical => check_extracted(&mut conn, (backup, shard)).await?,
+                BackupMethod::Physical => check_extracted(&mut conn, backup, shard).await?,
             }
             Ok(conn)
         };
@@ -258,7 +258,8 @@ async fn check_empty(conn: &mut InstanceConn) -> Result<(), BackupError> {
 /// Checks that the server runs on the files of this copy, and has not logged anything since.
 async fn check_extracted(
     conn: &mut InstanceConn,
-    (backup, shard): (&str, ShardId),
+    backup: &str,
+    shard: ShardId,
 ) -> Result<(), BackupError> {
     let name: Option<String> =
         value(conn, "SELECT name FROM shardwright_sys.physical_backup").await?;

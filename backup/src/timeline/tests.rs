@@ -3,7 +3,7 @@
 use super::*;
 use crate::manifest::BaseCopy;
 
-fn point(second: u64, (from, to): (&str, &str), is_base: bool) -> RestorePoint {
+fn point(second: u64, from: &str, to: &str, is_base: bool) -> RestorePoint {
     let file = |path: String| StoredFile {
         path,
         ..StoredFile::default()
@@ -34,7 +34,7 @@ fn manifest(kind: ManifestKind, points: Vec<RestorePoint>) -> Manifest {
 }
 
 fn step(from: u64, to: u64, is_base: bool) -> RestorePoint {
-    point(to, (&format!("0-1-{from}"), &format!("0-1-{to}")), is_base)
+    point(to, &format!("0-1-{from}"), &format!("0-1-{to}"), is_base)
 }
 
 fn backup(second: u64) -> Manifest {
@@ -119,7 +119,7 @@ fn a_damaged_file_costs_only_the_points_that_need_it() {
 
 #[test]
 fn transactions_that_a_failover_lost_are_not_replayed_after_it() {
-    let promoted = point(40, ("0-1-20", "0-1-25,0-2-40"), false);
+    let promoted = point(40, "0-1-20", "0-1-25,0-2-40", false);
     let all = [
         backup(10),
         archive(10, 30),

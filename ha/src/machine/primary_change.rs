@@ -111,7 +111,7 @@ impl FailoverMachine {
         let note = self
             .note_failed_primary(set)
             .filter(|_| is_lossless_replacement);
-        Ok(note.unwrap_or_else(|| new_term(set, (candidate, status))))
+        Ok(note.unwrap_or_else(|| new_term(set, candidate, status)))
     }
 
     fn switch_over(
@@ -236,7 +236,7 @@ impl FailoverMachine {
             .status(to)
             .filter(|s| s.executed.contains(&last.executed))
         {
-            Some(status) => Ok(new_term(set, (to, status))),
+            Some(status) => Ok(new_term(set, to, status)),
             None => self.within(
                 set,
                 limit,
@@ -317,7 +317,7 @@ fn without_new_primary(set: &ReplicaSet<'_>) -> Option<NextStep> {
 }
 
 /// Returns the step that makes an instance the primary.
-fn new_term(set: &ReplicaSet<'_>, (to, status): (&Instance, &ServerStatus)) -> NextStep {
+fn new_term(set: &ReplicaSet<'_>, to: &Instance, status: &ServerStatus) -> NextStep {
     let shard = set.shard;
     let old = set.shard.primary();
     let mut others = members(set);

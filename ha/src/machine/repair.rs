@@ -96,7 +96,7 @@ impl FailoverMachine {
                 _ if was_primary(status) => vec![ServerAction::Demote(TermMarker::None)],
                 _ if !is_fenced(status) => vec![ServerAction::Protect],
                 InstanceState::Active => {
-                    self.replication_repairs(set, (replica, status), acknowledge)
+                    self.replication_repairs(set, replica, status, acknowledge)
                 }
                 _ if acknowledge => Vec::new(),
                 InstanceState::Leaving if status.source.is_some() => vec![ServerAction::Detach],
@@ -117,7 +117,8 @@ impl FailoverMachine {
     fn replication_repairs(
         &self,
         set: &ReplicaSet<'_>,
-        (replica, status): (&Instance, &ServerStatus),
+        replica: &Instance,
+        status: &ServerStatus,
         acknowledge: bool,
     ) -> Vec<ServerAction> {
         // A restart would clear the error for which the replica is about to be quarantined.

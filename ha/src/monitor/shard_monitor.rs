@@ -162,10 +162,7 @@ impl ShardMonitor {
             }
             (_, NextStep::Wait) if is_buffering => CHANGE_PAUSE,
             (_, NextStep::Wait) => PENDING_PAUSE,
-            (Some(leader), step) => {
-                self.take_step((catalog, shard, leader), &policy, step)
-                    .await
-            }
+            (Some(leader), step) => self.take_step(catalog, shard, leader, &policy, step).await,
         }
     }
 
@@ -265,7 +262,9 @@ impl ShardMonitor {
 
     async fn take_step(
         &mut self,
-        (catalog, shard, leader): (&Catalog, &Shard, u64),
+        catalog: &Catalog,
+        shard: &Shard,
+        leader: u64,
         policy: &FailoverPolicy,
         step: NextStep,
     ) -> Duration {

@@ -156,7 +156,7 @@ impl Definitions {
                 }
             };
             let columns = columns.remove(&name.quoted()).unwrap_or_default();
-            let table = DumpedTable::read((reader, login), &name, columns, size).await?;
+            let table = DumpedTable::read(reader, login, &name, columns, size).await?;
             tables.push(DumpedTable {
                 is_transactional,
                 ..table
@@ -203,7 +203,8 @@ impl Definitions {
 
 impl DumpedTable {
     async fn read(
-        (reader, login): (&mut InstanceConn, &Login),
+        reader: &mut InstanceConn,
+        login: &Login,
         name: &TableName,
         columns: Vec<DumpedColumn>,
         size: u64,

@@ -159,7 +159,7 @@ pub(super) async fn dump(
                     if is_large && column.kind == LiteralKind::Binary && !value.is_empty() =>
                 {
                     let variable = format!("@v{n}");
-                    assign((name, &variable), value, packet_max, sink).await?;
+                    assign(name, &variable, value, packet_max, sink).await?;
                     statement.extend_from_slice(variable.as_bytes());
                 }
                 Some(value) if column.kind == LiteralKind::Json => {
@@ -188,7 +188,8 @@ pub(super) async fn dump(
 
 /// Assigns a value to a user variable, in pieces that fit into a packet.
 async fn assign(
-    (table, variable): (&str, &str),
+    table: &str,
+    variable: &str,
     value: &[u8],
     packet_max: usize,
     sink: &mut impl StatementSink,

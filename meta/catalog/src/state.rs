@@ -235,7 +235,7 @@ impl State {
         if let Some(expected) = p.expected_epoch.filter(|e| *e != now) {
             return ChangeResult::Rejected(Rejected::Epoch { expected, now });
         }
-        let result = match self.change(&p.change, (&p.who, p.at_ms)) {
+        let result = match self.change(&p.change, &p.who, p.at_ms) {
             Ok(result) => result,
             Err(why) => return ChangeResult::Rejected(why),
         };
@@ -259,11 +259,7 @@ impl State {
         result
     }
 
-    fn change(
-        &mut self,
-        change: &Change,
-        (who, at_ms): (&str, u64),
-    ) -> Result<ChangeResult, Rejected> {
+    fn change(&mut self, change: &Change, who: &str, at_ms: u64) -> Result<ChangeResult, Rejected> {
         match change {
             Change::Catalog(command) => self.change_catalog(command, (who, at_ms))?,
             Change::LeaseIds {

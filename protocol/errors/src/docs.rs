@@ -40,13 +40,15 @@ pub fn markdown() -> String {
     let mut page = HEAD.to_string();
     meanings(
         &mut page,
-        ("Error classes", "Class"),
+        "Error classes",
+        "Class",
         "Every error has a class, which is also the `class` label of `shardwright_statements_refused_total`.",
         &ErrorClass::ALL.map(|c| (c.name(), c.meaning())),
     );
     meanings(
         &mut page,
-        ("When to retry", "Retry"),
+        "When to retry",
+        "Retry",
         "Every entry on this page states whether and how an application can retry.",
         &Retry::ALL.map(|r| (r.name(), r.meaning())),
     );
@@ -82,7 +84,7 @@ fn obstacles(page: &mut String, title: &str, intro: &str, list: &[ObstacleEntry]
     }
 }
 
-fn meanings(page: &mut String, (title, column): (&str, &str), intro: &str, list: &[(&str, &str)]) {
+fn meanings(page: &mut String, title: &str, column: &str, intro: &str, list: &[(&str, &str)]) {
     let _ = write!(page, "\n## {title}\n\n{intro}\n\n");
     let _ = writeln!(page, "| {column} | Meaning |\n|---|---|");
     for (name, meaning) in list {

@@ -170,7 +170,8 @@ impl Prober {
         &self,
         threads: &[Arc<PooledThread>],
         began: Instant,
-        (catalog, flavor): (&Catalog, Flavor),
+        catalog: &Catalog,
+        flavor: Flavor,
     ) -> Option<Sample> {
         let states = join_all(
             threads

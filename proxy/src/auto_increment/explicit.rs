@@ -129,7 +129,7 @@ impl Sequences {
         let call = ExcludeIds { table, ids };
         self.raise(table, end).await.map_err(|e| e.to_string())?;
         let mut why = "a proxy or the metadata service did not respond".to_string();
-        let confirmed = timeout(CONFIRM_TIMEOUT, self.confirm(&call, (end, own), &mut why)).await;
+        let confirmed = timeout(CONFIRM_TIMEOUT, self.confirm(&call, end, own, &mut why)).await;
         confirmed.unwrap_or(Err(why))
     }
 
@@ -138,7 +138,8 @@ impl Sequences {
     async fn confirm(
         &self,
         call: &ExcludeIds,
-        (end, own): (u64, u64),
+        end: u64,
+        own: u64,
         why: &mut String,
     ) -> Result<(), String> {
         let leased = self.with(call.table, |s| s.leased().clone());

@@ -34,7 +34,7 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = s.client.statements.get(id, "mysqld_stmt_bulk_execute")?;
     s.io.expect_results(statement.sent_columns.as_ref());
-    prepare_context::with_prepare_settings(s, (&statement.text, &statement.settings), async |s| {
+    prepare_context::with_prepare_settings(s, &statement.text, &statement.settings, async |s| {
         execute(s, &statement, body).await
     })
     .await

@@ -25,7 +25,8 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     s.io.expect_results(statement.sent_columns.as_ref());
     let done = prepare_context::with_prepare_settings(
         s,
-        (&statement.text, &statement.settings),
+        &statement.text,
+        &statement.settings,
         async |s| execute(s, &statement, body).await,
     )
     .await;

@@ -46,7 +46,8 @@ impl DdlExecutor<'_> {
             &self.worker.catalog(),
             &entry,
             actions,
-            (run.text, &run.lexed.tokens),
+            run.text,
+            &run.lexed.tokens,
         )?;
         let mut renamed = None;
         for action in actions {
@@ -179,10 +180,10 @@ impl DdlExecutor<'_> {
         // The session's LOCK TABLES keeps other statements away already.
         let related = (!self.is_under_locks()).then(|| self.related_tables(entry));
         let mut job = self
-            .start_staged_job(&sql, (objects, &shards), related)
+            .start_staged_job(&sql, objects, &shards, related)
             .await?;
         let done = match self.phase_of(&job) {
-            DdlPhase::Applying => self.apply_alter(&mut job, (request, &plan), &sql).await,
+            DdlPhase::Applying => self.apply_alter(&mut job, request, &plan, &sql).await,
             phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await,
         };
         if done.is_err() {
@@ -201,7 +202,8 @@ impl DdlExecutor<'_> {
     async fn apply_alter(
         &mut self,
         job: &mut ActiveJob,
-        (request, plan): (AlterRequest<'_>, &ShardPlan),
+        request: AlterRequest<'_>,
+        plan: &ShardPlan,
         sql: &str,
     ) -> Result<(), ExecError> {
         let AlterRequest {
@@ -256,7 +258,7 @@ impl DdlExecutor<'_> {
         }
         Box::pin(self.lower_auto_increment(job, name, run)).await?;
         let known = self.find(name).ok_or(DdlError::JobCancelled)?;
-        Box::pin(self.finish_alter(job, (&known, &before), change)).await
+        Box::pin(self.finish_alter(job, &known, &before, change)).await
     }
 
     /// Finishes a job that has changed a table's triggers, and stores the new definition in the catalog.

@@ -43,7 +43,7 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
     let deadline = Instant::now() + ddl_lock::wait_timeout(s);
     s.client.ddl.reset();
     let mut done = run_attempt(s, ddl, run).await;
-    Box::pin(rollback_window::close_if_blocking(s, (ddl, run), &done)).await?;
+    Box::pin(rollback_window::close_if_blocking(s, ddl, run, &done)).await?;
     while done.is_err()
         && let Some(conflict) = s.client.ddl.conflict.take()
     {
@@ -56,7 +56,7 @@ async fn run_with_retries(s: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResul
         };
         s.client.ddl.reset();
         done = Box::pin(run_attempt(s, &planned.ddl, retry)).await;
-        Box::pin(rollback_window::close_if_blocking(s, (ddl, run), &done)).await?;
+        Box::pin(rollback_window::close_if_blocking(s, ddl, run, &done)).await?;
     }
     if let Err(error) = &done {
         ownership::record_client_failure(s, error);

@@ -64,7 +64,7 @@ impl DdlExecutor<'_> {
         // Another job's partitions may be half changed.
         self.check_free(std::slice::from_ref(&name), run).await?;
         if let PartitionAction::SetInterval(option) = action {
-            self.set_interval(&table, planner, (option, &statement))
+            self.set_interval(&table, planner, option, &statement)
                 .await?;
             return Ok(true);
         }
@@ -220,7 +220,8 @@ impl DdlExecutor<'_> {
         &mut self,
         table: &Table,
         mut planner: PartitionPlanner<'_>,
-        (option, statement): (Option<IntervalOption>, &str),
+        option: Option<IntervalOption>,
+        statement: &str,
     ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
         let name = &table.name;

@@ -69,12 +69,12 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     if let Some(line) = translation(s, &planned, sent, run).await? {
         set.row(line);
     }
-    let reads = replica_read::preference(s, &planned, (text, &lexed.tokens));
+    let reads = replica_read::preference(s, &planned, text, &lexed.tokens);
     if !reads.is_primary() {
         set.row(["read preference".to_string(), reads.to_string()]);
     }
     // The plans for all candidate keys share one budget.
-    let advise = || advice((ctx, &planned), (text, &lexed), &cx);
+    let advise = || advice(ctx, &planned, text, &lexed, &cx);
     if let Ok(Some(advice)) = sql::budget::within(lexed.tokens.len(), advise) {
         set.row(["advice".to_string(), advice]);
     }

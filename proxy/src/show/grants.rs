@@ -74,14 +74,15 @@ pub(crate) fn run(
         }
         Some(user) => {
             let mut active = chosen_roles(
-                (&account, Some(user)),
+                &account,
+                Some(user),
                 &RoleChoice::Listed(using.to_vec()),
                 mariadb,
             )?;
             if of.name.is_none() && using.is_empty() {
                 active.clone_from(s.client.access.roles());
             }
-            show_grants::of_user(catalog, (&key, user), &active, mariadb)
+            show_grants::of_user(catalog, &key, user, &active, mariadb)
         }
         None => {
             return Err(PrivilegeError::NoSuchGrant {

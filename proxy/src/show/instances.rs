@@ -26,7 +26,7 @@ pub(crate) fn rows(s: &Session) -> ResultSet {
         for instance in shard.instances() {
             let seen = shared
                 .topology
-                .summary((&catalog, &shared.directory), shard, instance);
+                .summary(&catalog, &shared.directory, shard, instance);
             let is_primary = instance.id == shard.primary().id;
             let state = match shard.change_in_progress().filter(|_| is_primary) {
                 Some(change) => change,

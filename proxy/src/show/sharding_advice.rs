@@ -28,8 +28,10 @@ struct Candidate {
 
 /// Describes the sharding keys that would give the statement a cheaper plan; `None` if there are none.
 pub(super) fn advice(
-    (ctx, planned): (PlanContext<'_>, &PlannedStatement),
-    (text, lexed): (&[u8], &Lexed),
+    ctx: PlanContext<'_>,
+    planned: &PlannedStatement,
+    text: &[u8],
+    lexed: &Lexed,
     cx: &RouteContext<'_>,
 ) -> Option<String> {
     let current = plan_cost(planned, cx)?;
@@ -41,7 +43,7 @@ pub(super) fn advice(
     let all: Vec<Vec<Candidate>> = planned
         .tables
         .iter()
-        .map(|name| candidate_keys(ctx.catalog, name, (text, lexed)))
+        .map(|name| candidate_keys(ctx.catalog, name, text, lexed))
         .collect();
     // Clone the catalog once and swap tables in and out: it may have thousands of tables.
     let mut catalog = Catalog::clone(ctx.catalog);
@@ -104,7 +106,8 @@ fn combinations(all: &[Vec<Candidate>]) -> Vec<Vec<&Candidate>> {
 fn candidate_keys(
     catalog: &Catalog,
     name: &TableName,
-    (text, lexed): (&[u8], &Lexed),
+    text: &[u8],
+    lexed: &Lexed,
 ) -> Vec<Candidate> {
     let Some(table) = catalog.tables.get(name).filter(|t| !t.is_view()) else {
         return Vec::new();

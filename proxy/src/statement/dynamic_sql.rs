@@ -234,6 +234,6 @@ pub(super) async fn execute_immediate(
     if !s.worker.flavor.get().mariadb {
         return Err(PrepareError::NestedDynamic.into());
     }
-    let values = emulated_prepare::using_values(s, (text.as_bytes(), USING_TOKEN), run).await?;
-    emulated_prepare::run_with(s, (text.as_bytes(), &values), run, statement).await
+    let values = emulated_prepare::using_values(s, text.as_bytes(), USING_TOKEN, run).await?;
+    emulated_prepare::run_with(s, text.as_bytes(), &values, run, statement).await
 }

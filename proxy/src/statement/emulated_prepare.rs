@@ -48,8 +48,8 @@ pub(super) async fn execute(
 ) -> ExecResult {
     const USING_TOKEN: usize = 2;
     let text = known.text.as_bytes();
-    let mut values = using_values(s, (text, USING_TOKEN), run).await?;
-    prepare_context::with_prepare_settings(s, (text, &known.settings), async |s| {
+    let mut values = using_values(s, text, USING_TOKEN, run).await?;
+    prepare_context::with_prepare_settings(s, text, &known.settings, async |s| {
         let current = std::mem::replace(&mut s.client.database, known.database.clone());
         let uses = std::cell::Cell::new(false);
         let execute_and_track = async |s: &mut Session, run: Run<'_>| {
@@ -57,9 +57,9 @@ pub(super) async fn execute(
             statement(s, run).await
         };
         let refusal = |place| PrepareError::ParameterPosition { place };
-        let fitted = parameter_conversion::fit(s, (text, &mut values), run, refusal);
+        let fitted = parameter_conversion::fit(s, text, &mut values, run, refusal);
         let done = match Box::pin(fitted).await {
-            Ok(()) => run_with(s, (text, &values), run, execute_and_track).await,
+            Ok(()) => run_with(s, text, &values, run, execute_and_track).await,
             Err(stop) => Err(stop),
         };
         if !(uses.get() && done.is_ok()) {
@@ -73,7 +73,8 @@ pub(super) async fn execute(
 /// Runs a statement with these values substituted for its `?` placeholders.
 pub(super) async fn run_with(
     s: &mut Session,
-    (text, values): (&[u8], &[ParameterValue]),
+    text: &[u8],
+    values: &[ParameterValue],
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
@@ -83,7 +84,7 @@ pub(super) async fn run_with(
     if tokens.iter().filter(|t| t.kind == TokenKind::Param).count() != values.len() {
         return Err(PrepareError::WrongValues.into());
     }
-    let text = parameters::substitute((text, &tokens), (mode, flavor), values);
+    let text = parameters::substitute(text, &tokens, mode, flavor, values);
     let text = text.map_err(|place| PrepareError::ParameterPosition { place })?;
     let planned = PlannedText::current(s, &text)?;
     let inner = planned.in_place_of(run);
@@ -108,7 +109,8 @@ fn check_single_statement(run: Run<'_>) -> Result<(), ExecError> {
 /// Evaluates the optional USING clause at token `at` into parameter values for `text`.
 pub(super) async fn using_values(
     s: &mut Session,
-    (text, at): (&[u8], usize),
+    text: &[u8],
+    at: usize,
     run: Run<'_>,
 ) -> Result<Vec<ParameterValue>, ExecError> {
     let mode = s.client.settings.mode;

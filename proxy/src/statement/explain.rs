@@ -170,7 +170,7 @@ async fn query_plan(
     run: Run<'_>,
 ) -> Result<TextResult, ShardError> {
     if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {
-        return with_values(conn, text, (params, bound)).await;
+        return with_values(conn, text, params, bound).await;
     }
     leased::result_of(conn, text).await
 }
@@ -179,7 +179,8 @@ async fn query_plan(
 async fn with_values(
     conn: &mut ServerConn,
     text: &[u8],
-    (params, bound): (&[u16], &BoundStatement<'_>),
+    params: &[u16],
+    bound: &BoundStatement<'_>,
 ) -> Result<TextResult, ShardError> {
     let query = ShardQuery::new(&[], text).with_params(params, Some(bound));
     let mut stream = query.start(conn).await?;

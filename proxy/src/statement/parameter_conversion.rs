@@ -14,7 +14,8 @@ use wire::column::ResultColumn;
 /// literal can represent.
 pub(crate) async fn fit(
     s: &mut Session,
-    (text, values): (&[u8], &mut [ParameterValue]),
+    text: &[u8],
+    values: &mut [ParameterValue],
     run: Run<'_>,
     refusal: fn(&'static str) -> PrepareError,
 ) -> Result<(), ExecError> {
@@ -24,16 +25,16 @@ pub(crate) async fn fit(
     // Release idle connections before the session waits for others.
     s.branches.release_idle();
     let PlannedText { plan, lexed, .. } = plan_after_cutover(s, text).await?;
-    let Some(query) = inner_query(&plan.plan, (text, &lexed.tokens)) else {
+    let Some(query) = inner_query(&plan.plan, text, &lexed.tokens) else {
         return if parameter_types::takes_values(&plan.plan) {
             Ok(())
         } else {
-            fit_to_text(s, (text, values), run, refusal).await
+            fit_to_text(s, text, values, run, refusal).await
         };
     };
     let inner = query.parameters.iter().filter_map(|n| values.get(*n));
     let mut inner = Vec::from_iter(inner.cloned());
-    fit_to_text(s, (&query.text, &mut inner), run, refusal).await?;
+    fit_to_text(s, &query.text, &mut inner, run, refusal).await?;
     for (n, fitted) in query.parameters.into_iter().zip(inner) {
         if let Some(value) = values.get_mut(n) {
             *value = fitted;
@@ -44,7 +45,8 @@ pub(crate) async fn fit(
 
 async fn fit_to_text(
     s: &mut Session,
-    (text, values): (&[u8], &mut [ParameterValue]),
+    text: &[u8],
+    values: &mut [ParameterValue],
     run: Run<'_>,
     refusal: fn(&'static str) -> PrepareError,
 ) -> Result<(), ExecError> {
@@ -65,7 +67,7 @@ async fn fit_to_text(
     let types: Result<Vec<_>, _> = prepared.params.iter().map(type_of).collect();
     let types = types.map_err(|_| refusal("whose type cannot be determined"))?;
     let start = Cursor::new(text, &lexed.tokens, s.client.settings.mode);
-    let fitted = parameter_types::fit((text, &lexed.tokens), &types, values);
+    let fitted = parameter_types::fit(text, &lexed.tokens, &types, values);
     Ok(fitted
         .and_then(|()| check_mixed_types(start, values))
         .map_err(refusal)?)

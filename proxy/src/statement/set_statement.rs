@@ -31,7 +31,7 @@ pub(super) async fn run(
             let shard = match f.route(&inner.route_context(s)) {
                 Ok(Operator::One(shard)) => shard,
                 Ok(Operator::Any) => any_shard(s, run.catalog),
-                _ => return with_variables(s, at, (run, inner), statement).await,
+                _ => return with_variables(s, at, run, inner, statement).await,
             };
             s.client.authorize(run.catalog, &plan.privileges)?;
             check_safe_update(&s.worker, &plan.changes)?;
@@ -46,7 +46,7 @@ pub(super) async fn run(
             }
             Ok(done)
         }
-        _ => with_variables(s, at, (run, inner), statement).await,
+        _ => with_variables(s, at, run, inner, statement).await,
     }
 }
 
@@ -54,7 +54,8 @@ pub(super) async fn run(
 async fn with_variables(
     s: &mut Session,
     at: usize,
-    (run, inner): (Run<'_>, Run<'_>),
+    run: Run<'_>,
+    inner: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
     let text = assignments(run, at);

@@ -65,7 +65,7 @@ impl Worker {
         let rule = rule_of(catalog, table);
         if let Some(add) = rule.and_then(|rule| interval::due_addition(catalog, &rule, now))
             && self
-                .start_maintenance(catalog, table, (add, None), attempts)
+                .start_maintenance(catalog, table, add, None, attempts)
                 .await
         {
             return;
@@ -87,7 +87,7 @@ impl Worker {
         if let Some((drop, bound)) =
             confirmed.and_then(|now| interval::due_expiry(catalog, table, now))
         {
-            self.start_maintenance(catalog, table, (drop, Some(bound)), attempts)
+            self.start_maintenance(catalog, table, drop, Some(bound), attempts)
                 .await;
         }
     }
@@ -108,7 +108,8 @@ impl Worker {
         &self,
         catalog: &Catalog,
         table: &Table,
-        (action, expires_below): (PartitionAction, Option<String>),
+        action: PartitionAction,
+        expires_below: Option<String>,
         attempts: &mut Attempts,
     ) -> bool {
         let text = interval::describe(table, &action);

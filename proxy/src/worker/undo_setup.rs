@@ -163,7 +163,8 @@ impl Worker {
     /// Searches a shard for rows that an undo may restore; see [`row_presence`].
     pub(crate) async fn row_presence(
         &self,
-        (shard, table): (ShardId, &TableName),
+        shard: ShardId,
+        table: &TableName,
         condition: &str,
         reads_table: bool,
     ) -> Result<RowPresence, ShardError> {

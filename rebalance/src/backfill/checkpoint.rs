@@ -67,7 +67,8 @@ impl Checkpoint {
         self,
         conn: &mut ServerConn,
         table: TableId,
-        (stored, rows): (&str, u64),
+        stored: &str,
+        rows: u64,
     ) -> Result<(), ReshardError> {
         let sql = format!(
             "REPLACE INTO shardwright_sys.reshard (job, direction, table_id, place, copied_rows) \
@@ -102,13 +103,14 @@ impl Checkpoint {
         self,
         conn: &mut ServerConn,
         table: TableId,
-        (copied, rows): (&BackfillPosition, u64),
+        copied: &BackfillPosition,
+        rows: u64,
     ) -> Result<(), ReshardError> {
         let stored = match copied {
             BackfillPosition::UpTo(literals) => literals.join(SEPARATOR),
             BackfillPosition::Complete => String::new(),
         };
-        self.write(conn, table, (&stored, rows)).await
+        self.write(conn, table, &stored, rows).await
     }
 
     /// Returns the point before which every change is copied, and true if the shadow tables need a repair
@@ -146,7 +148,8 @@ impl Checkpoint {
     pub(crate) async fn set_resume_point(
         self,
         conn: &mut ServerConn,
-        (point, primaries): (&ResumePoint, Option<&Primaries>),
+        point: &ResumePoint,
+        primaries: Option<&Primaries>,
         has_mismatches: bool,
     ) -> Result<(), ReshardError> {
         let own = conn.server_id().await?;
@@ -156,14 +159,13 @@ impl Checkpoint {
             primaries.map(Primaries::to_string),
         ];
         let stored = parts.map(Option::unwrap_or_default).join(SEPARATOR);
-        self.write(conn, LOG, (&stored, has_mismatches.into()))
-            .await
+        self.write(conn, LOG, &stored, has_mismatches.into()).await
     }
 
     /// Marks the shard as having done its part of a row move in this direction, and no longer in the other.
     pub(crate) async fn mark_rows_moved(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
         self.unmark_rows_moved(conn).await?;
-        self.write(conn, ROWS_MOVED, ("", 0)).await
+        self.write(conn, ROWS_MOVED, "", 0).await
     }
 
     /// Deletes the job's row move marker.

@@ -30,7 +30,8 @@ struct RowLocker<'r> {
 /// connection is unusable after an error.
 pub(crate) async fn wait_for(
     conn: &mut ServerConn,
-    (table, copy): (&MovingTable, &str),
+    table: &MovingTable,
+    copy: &str,
     condition: &str,
 ) -> Result<(), ReshardError> {
     let mut rows = RowLocker { conn, table, copy };

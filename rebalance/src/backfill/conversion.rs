@@ -180,7 +180,7 @@ impl SourceRows<'_> {
             for (shown, row) in some {
                 let done = self.insert(conn, into, row).await;
                 let row = format!("the row with the primary key ({shown})");
-                done.map_err(|e| e.for_unfit_row((&self.table.name, &self.table.shadow), &row))?;
+                done.map_err(|e| e.for_unfit_row(&self.table.name, &self.table.shadow, &row))?;
             }
         }
         Ok(())

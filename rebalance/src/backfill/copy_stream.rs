@@ -80,7 +80,8 @@ pub(crate) struct SharedState {
 impl SharedState {
     pub(crate) fn new(
         servers: Servers,
-        (checkpoint, primaries): (Checkpoint, Primaries),
+        checkpoint: Checkpoint,
+        primaries: Primaries,
         tables: Rc<Vec<MovingTable>>,
     ) -> Self {
         let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
@@ -300,7 +301,7 @@ impl CopyStream {
             primaries.check(source, conn).await?;
             let primaries = (!self.shared.needs_repair.get()).then_some(primaries);
             checkpoint
-                .set_resume_point(conn, (&resume, primaries), has_mismatches)
+                .set_resume_point(conn, &resume, primaries, has_mismatches)
                 .await?;
             self.checkpointed_at = Instant::now();
             self.checkpointed = resume;
@@ -419,7 +420,7 @@ impl CopyStream {
                 &table.sources
             };
             let more =
-                find_mismatches(&mut self.writers, (n, table), (compared, &serving), &rows).await?;
+                find_mismatches(&mut self.writers, n, table, (compared, &serving), &rows).await?;
             self.add_mismatches(more).await?;
         }
         Ok(())
@@ -455,11 +456,11 @@ impl CopyStream {
         // A lower work percentage uses smaller chunks: statements can be delayed for the duration of one.
         let rows = CHUNK_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
         let serving = shared.serving(table);
-        let high = chunk_end(conn, table, &serving, (low.as_deref(), rows)).await?;
+        let high = chunk_end(conn, table, &serving, low.as_deref(), rows).await?;
         let chunk = table.copied_rows(&table.key.between(low.as_deref(), high.as_deref()));
         // MariaDB's snapshots are consistent with its binlog; see `start_point`.
         if conn.engine.has_binlog() && !conn.version.contains("MariaDB") {
-            commit_wait::wait_for(conn, (table, &serving), &chunk).await?;
+            commit_wait::wait_for(conn, table, &serving, &chunk).await?;
         }
         let rows = self
             .copy_from(table, source, (&chunk, Read::Snapshot))
@@ -471,7 +472,7 @@ impl CopyStream {
         let conn = self.readers.on(source).await?;
         let all = before + rows;
         checkpoint
-            .set_backfill_position(conn, table.id, (&copied, all))
+            .set_backfill_position(conn, table.id, &copied, all)
             .await?;
         let is_done = copied == BackfillPosition::Complete;
         self.state.tables.borrow_mut().insert(n, (all, is_done));
@@ -484,7 +485,8 @@ pub(crate) async fn chunk_end(
     conn: &mut ServerConn,
     table: &MovingTable,
     copy: &str,
-    (low, rows): (Option<&[String]>, u32),
+    low: Option<&[String]>,
+    rows: u32,
 ) -> Result<Option<Vec<String>>, ReshardError> {
     let key = &table.key;
     let sql = format!(

@@ -9,7 +9,8 @@ use shard::ServerConn;
 /// Measures at most `limit` rows of `copy`, a quoted table name, that match the condition `rows`.
 pub(crate) async fn measure(
     conn: &mut ServerConn,
-    (catalog, table): (&Catalog, &MovingTable),
+    catalog: &Catalog,
+    table: &MovingTable,
     (copy, rows): (&str, &str),
     limit: u64,
 ) -> Result<MoveSize, ReshardError> {

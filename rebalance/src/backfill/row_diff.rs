@@ -24,7 +24,8 @@ type Side<'s> = (&'s [ShardId], &'s str);
 async fn rows_of(
     conn: &mut ServerConn,
     table: &MovingTable,
-    (copy, condition): (&str, &str),
+    copy: &str,
+    condition: &str,
 ) -> Result<String, ReshardError> {
     let Some(conversion) = table
         .conversion
@@ -53,7 +54,7 @@ async fn checksum(
     let mut sum = (0, 0);
     for shard in shards {
         let conn = conns.on(*shard).await?;
-        let from = rows_of(conn, table, (copy, rows)).await?;
+        let from = rows_of(conn, table, copy, rows).await?;
         let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {from}");
         let result = conn.run(&sql).await?.text_rows()?;
         let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
@@ -77,7 +78,7 @@ async fn fingerprints(
     let mut out = BTreeMap::<String, u64>::new();
     for shard in shards {
         let conn = conns.on(*shard).await?;
-        let from = rows_of(conn, table, (copy, rows)).await?;
+        let from = rows_of(conn, table, copy, rows).await?;
         let sql = format!("SELECT {print}, {key} FROM {from}");
         for row in conn.run(&sql).await?.text_rows()? {
             let Some((print, key)) = row.split_first() else {
@@ -97,7 +98,8 @@ async fn fingerprints(
 /// is the table's index in the job.
 pub(crate) async fn find_mismatches(
     conns: &mut ShardConns,
-    (n, table): (usize, &MovingTable),
+    n: usize,
+    table: &MovingTable,
     serving: Side<'_>,
     rows: &str,
 ) -> Result<BTreeSet<Mismatch>, ReshardError> {
@@ -150,7 +152,7 @@ pub(crate) async fn recheck(
         for some in rows.chunks(NAMED_MAX) {
             let copy = serving(table);
             let rows = some.join(" OR ");
-            out.extend(find_mismatches(conns, (n, table), (&table.sources, &copy), &rows).await?);
+            out.extend(find_mismatches(conns, n, table, (&table.sources, &copy), &rows).await?);
         }
     }
     Ok(out)

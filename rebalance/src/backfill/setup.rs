@@ -36,7 +36,8 @@ pub(crate) struct CatchUpStart {
 pub(crate) async fn prepare(
     servers: &Servers,
     plan: &CopyPlan,
-    (checkpoint, primaries): (Checkpoint, &Primaries),
+    checkpoint: Checkpoint,
+    primaries: &Primaries,
 ) -> Result<Option<CatchUpStart>, ReshardError> {
     let mut known = CatchUpStart::default();
     for shard in plan.sources() {
@@ -65,11 +66,11 @@ pub(crate) async fn prepare(
             .iter()
             .filter(|table| !has_binlog && table.sources.contains(&shard))
         {
-            change_log::start(&mut conn, (servers.job, table.id), &table.name).await?;
+            change_log::start(&mut conn, servers.job, table.id, &table.name).await?;
         }
         let point = start_point(&mut conn).await?;
         checkpoint
-            .set_resume_point(&mut conn, (&point, Some(primaries)), false)
+            .set_resume_point(&mut conn, &point, Some(primaries), false)
             .await?;
         out.points.insert(shard, point);
     }
@@ -132,7 +133,7 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             triggers::validate(&mut conn, table).await?;
             if !conn.engine.has_binlog() && !table.keeps_source {
                 // The rollback window needs the changes from the first moment after the cutover.
-                change_log::start(&mut conn, (servers.job, table.id), &table.shadow).await?;
+                change_log::start(&mut conn, servers.job, table.id, &table.shadow).await?;
             }
         }
     }

@@ -112,7 +112,7 @@ impl Throttle {
             if lag_max_s == 0 {
                 continue;
             }
-            let lagging = self.replicas.find_lagging((shard, conn), lag_max_s).await;
+            let lagging = self.replicas.find_lagging(shard, conn, lag_max_s).await;
             if let Some((replica, behind_s)) = lagging {
                 return Some(format!(
                     "{replica}, a replica of {}, is {behind_s} s behind",

@@ -24,7 +24,8 @@ const OPEN_MAX: usize = 100_000;
 
 /// Reads a shard's binlog from `from` until an error occurs. The error is delivered through the queue.
 pub(crate) async fn read_binlog(
-    (source, mut conn): (ShardId, ServerConn),
+    source: ShardId,
+    mut conn: ServerConn,
     server_id: u32,
     from: ResumePoint,
     tables: Rc<Vec<MovingTable>>,
@@ -269,7 +270,7 @@ impl BinlogReader {
         } else {
             self.flush_open(written_s);
             let database = String::from_utf8_lossy(database);
-            statement_events::check(&self.tables, (&database, &text), self.flavor)?;
+            statement_events::check(&self.tables, &database, &text, self.flavor)?;
         }
         Ok(())
     }

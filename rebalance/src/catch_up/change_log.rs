@@ -26,7 +26,8 @@ fn log_name(job: JobId, table: TableId) -> String {
 /// every change is either visible afterwards or logged.
 pub(crate) async fn start(
     conn: &mut ServerConn,
-    (job, table): (JobId, TableId),
+    job: JobId,
+    table: TableId,
     copy: &TableName,
 ) -> Result<(), ReshardError> {
     conn.ask_engine(

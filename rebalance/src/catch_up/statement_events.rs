@@ -33,7 +33,8 @@ enum Effect {
 /// Fails if catch-up cannot reproduce a statement that ran with this default database.
 pub(crate) fn check(
     tables: &[MovingTable],
-    (database, text): (&str, &str),
+    database: &str,
+    text: &str,
     flavor: Flavor,
 ) -> Result<(), ReshardError> {
     let logged = LoggedStatement::read(database, text, flavor);

@@ -48,8 +48,10 @@ pub(crate) async fn read(
 
 /// Raises the counter of each shadow table on a shard whose `known` value is below the one in `left`.
 pub(crate) async fn raise(
-    (conn, shard): (&mut ServerConn, ShardId),
-    (tables, known): (&[MovingTable], &Counters),
+    conn: &mut ServerConn,
+    shard: ShardId,
+    tables: &[MovingTable],
+    known: &Counters,
     left: &Counters,
 ) -> Result<(), ReshardError> {
     for table in tables.iter().filter(|t| t.targets.contains(&shard)) {

@@ -36,7 +36,8 @@ pub(crate) async fn wait_for_epoch(
 
 /// Waits for the running calls of these routines, which may have been planned before the catalog had them.
 pub(crate) async fn wait_for_calls(
-    (servers, peers): (&Servers, &Peers),
+    servers: &Servers,
+    peers: &Peers,
     routines: Vec<TableName>,
 ) -> Result<(), ReshardError> {
     const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
@@ -52,7 +53,8 @@ pub(crate) async fn wait_for_calls(
 pub(crate) async fn wait_for_claims(
     (servers, peers): (&Servers, &Peers),
     epoch: u64,
-    (until, ended_by): (Instant, Instant),
+    until: Instant,
+    ended_by: Instant,
 ) -> Result<(), ReshardError> {
     let now = Instant::now();
     let wanted = BarrierTarget {

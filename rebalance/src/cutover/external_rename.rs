@@ -47,7 +47,8 @@ fn pending_renames<'c>(
 pub(crate) async fn rename_on(
     of: (&Servers, &Catalog),
     reshard: &Reshard,
-    (external, conn): (ShardId, &mut ServerConn),
+    external: ShardId,
+    conn: &mut ServerConn,
 ) -> Result<(), ReshardError> {
     let mut waiting = Vec::new();
     for (table, copy) in pending_renames(of, reshard, external) {
@@ -85,7 +86,7 @@ pub(crate) async fn rename_on_all(
     for external in catalog.external_servers.keys() {
         if !pending_renames(of, reshard, *external).is_empty() {
             let mut conn = servers.open(*external, Role::Cutover).await?;
-            rename_on(of, reshard, (*external, &mut conn)).await?;
+            rename_on(of, reshard, *external, &mut conn).await?;
         }
     }
     Ok(())

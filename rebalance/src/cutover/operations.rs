@@ -87,7 +87,7 @@ pub(crate) async fn lock_tables(
     conn: &mut ServerConn,
 ) -> Result<(), ReshardError> {
     match plan.locks_on(shard) {
-        Some(lock) => try_lock((servers, shard), conn, &lock).await,
+        Some(lock) => try_lock(servers, shard, conn, &lock).await,
         None => Ok(()),
     }
 }
@@ -197,7 +197,8 @@ impl<'r> Cutover<'r> {
     /// Opens every connection that is needed while statements are buffered.
     pub(crate) async fn open(
         (servers, peers): (&'r Servers, &'r Peers),
-        (plan, shared): (&'r CopyPlan, &'r SharedState),
+        plan: &'r CopyPlan,
+        shared: &'r SharedState,
         streams: &'r StreamStates,
     ) -> Result<Self, ReshardError> {
         let mut conns = BTreeMap::new();
@@ -234,12 +235,13 @@ impl<'r> Cutover<'r> {
     pub(crate) async fn drain(
         &mut self,
         epoch: u64,
-        (until, transactions_wait): (Instant, Duration),
+        until: Instant,
+        transactions_wait: Duration,
     ) -> Result<(), ReshardError> {
         let buffered = self.plan.buffered();
         wait_for_epoch((self.servers, self.peers), buffered, epoch, until).await?;
         let unused_by = until.min(Instant::now() + transactions_wait);
-        wait_for_claims((self.servers, self.peers), epoch, (until, unused_by)).await?;
+        wait_for_claims((self.servers, self.peers), epoch, until, unused_by).await?;
         self.wait_until_unused(unused_by).await?;
         let plan = self.plan;
         if !plan.method.is_table_swap() {
@@ -463,7 +465,7 @@ impl<'r> Cutover<'r> {
         let none = Counters::new();
         let raised = run_on_all(&mut self.conns, |shard, conn| {
             let known = known.get(&shard).unwrap_or(&none);
-            auto_increment::raise((conn, shard), (tables, known), left)
+            auto_increment::raise(conn, shard, tables, known, left)
         });
         collect_results(raised.await).map(drop)
     }
@@ -499,8 +501,7 @@ impl<'r> Cutover<'r> {
         let primaries = Some(&self.shared.primaries);
         let begun = run_on_all(&mut self.conns, |_, conn| async move {
             if let Some(end) = conn.binlog_end().await? {
-                back.set_resume_point(conn, (&end, primaries), false)
-                    .await?;
+                back.set_resume_point(conn, &end, primaries, false).await?;
             }
             Ok(())
         });

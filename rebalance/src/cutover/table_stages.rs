@@ -38,7 +38,7 @@ impl BufferedTables for TableCutover<'_> {
             return Err(ReshardError::new("the cutover attempt was aborted"));
         };
         match stage {
-            Stage::Drain(epoch) => cutover.drain(epoch, (until, self.transactions_wait)).await,
+            Stage::Drain(epoch) => cutover.drain(epoch, until, self.transactions_wait).await,
             Stage::Fence => cutover.fence().await,
             Stage::Settle => cutover.settle(until).await,
             Stage::MoveRows => cutover.move_rows(self.tasks).await,
@@ -60,7 +60,7 @@ impl BufferedTables for TableCutover<'_> {
             Stage::RenameIn => {
                 cutover.rename_in(until).await?;
                 refresh_views_of_altered(&self.cx.servers, self.plan).await?;
-                raise_ids(self.cx, (self.job, self.plan), cutover).await
+                raise_ids(self.cx, self.job, self.plan, cutover).await
             }
         }
     }
@@ -81,7 +81,8 @@ impl BufferedTables for TableCutover<'_> {
 /// from the metadata service.
 async fn raise_ids(
     cx: &JobContext,
-    (job, plan): (&Reshard, &CopyPlan),
+    job: &Reshard,
+    plan: &CopyPlan,
     cutover: &mut Cutover<'_>,
 ) -> Result<(), ReshardError> {
     let catalog = cx.meta.watch().borrow().clone();

@@ -59,7 +59,7 @@ pub async fn translate(
         }
     }
     let flavors = [&source, &target].map(|c| Flavor::from_version(&c.version));
-    let draft = TranslatedTable::of(&create, (before, &default), flavors, &usable);
+    let draft = TranslatedTable::of(&create, before, &default, flavors, &usable);
     let unreadable = || ReshardError::new(format!("the definition of {name} could not be read"));
     let draft = draft.ok_or_else(unreadable)?;
     let mut trial = TrialTable::on(target).await?;

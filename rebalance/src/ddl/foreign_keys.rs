@@ -192,8 +192,7 @@ pub(crate) async fn violated_colocated_keys(
         let checks = keys.iter();
         for (key, shard) in checks.flat_map(|key| table.sources.iter().map(move |s| (key, *s))) {
             let mut conn = servers.connect(shard).await?;
-            let orphans =
-                conn.has_orphans((&table.name, &key.columns), (&key.table, &key.referred));
+            let orphans = conn.has_orphans(&table.name, &key.columns, &key.table, &key.referred);
             if orphans.await? {
                 found.push(format!(
                     "the foreign key {} of {} cannot be colocated, because some rows have no row in {} with \

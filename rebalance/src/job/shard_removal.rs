@@ -48,7 +48,7 @@ pub(crate) async fn remove_shards(cx: &JobContext) -> Result<(), ReshardError> {
             cx.report
                 .publish_stage("waiting for sessions that use the shard")
                 .await;
-            match attempt(cx, (&catalog, &reshard), &mut attempts).await? {
+            match attempt(cx, &catalog, &reshard, &mut attempts).await? {
                 Ok(()) => return Ok(()),
                 Err(error) => cx.report.publish_error(&error).await,
             }
@@ -61,7 +61,8 @@ pub(crate) async fn remove_shards(cx: &JobContext) -> Result<(), ReshardError> {
 /// Runs one removal attempt. The inner error says why it was aborted without changing anything.
 async fn attempt(
     cx: &JobContext,
-    (catalog, reshard): (&Catalog, &Reshard),
+    catalog: &Catalog,
+    reshard: &Reshard,
     attempts: &mut AttemptSchedule,
 ) -> Result<Result<(), ReshardError>, ReshardError> {
     let leaves = &reshard.spec.leaves;
@@ -122,10 +123,10 @@ impl BufferedTables for ShardRemoval<'_> {
         let tables: Vec<_> = asked.tables.iter().map(|t| t.name.clone()).collect();
         wait_for_epoch(with, tables.clone(), epoch, until).await?;
         let ended_by = until.min(Instant::now() + self.transactions_wait);
-        wait_for_claims(with, epoch, (until, ended_by)).await?;
+        wait_for_claims(with, epoch, until, ended_by).await?;
         for shard in &mut self.all {
             let limits = (until, self.transactions_wait);
-            shard.end(&cx.servers, (&catalog, &tables), limits).await?;
+            shard.end(&cx.servers, &catalog, &tables, limits).await?;
         }
         if catalog
             .named_lock_shard()
@@ -164,7 +165,7 @@ async fn check_removable(
     let until = Instant::now() + STATEMENT_TIMEOUT;
     wait_for_epoch((&cx.servers, &cx.peers), of_databases, reshard.since, until).await?;
     for shard in leaves {
-        if let Some(why) = unresolved_transaction(&cx.servers, catalog, (*shard, STUCK)).await {
+        if let Some(why) = unresolved_transaction(&cx.servers, catalog, *shard, STUCK).await {
             return Err(ReshardError::new(why));
         }
         if let Some(why) = find_local_objects(&cx.servers, catalog, *shard)
@@ -181,7 +182,8 @@ async fn check_removable(
 async fn unresolved_transaction(
     servers: &Servers,
     catalog: &Catalog,
-    (shard, age): (ShardId, Duration),
+    shard: ShardId,
+    age: Duration,
 ) -> Option<String> {
     let mut all = in_doubt::ShardConnections::new(&servers.shards, catalog);
     let found = in_doubt::list(&mut all).await;
@@ -217,7 +219,8 @@ impl LeavingShard {
     async fn end(
         &mut self,
         servers: &Servers,
-        (catalog, tables): (&Catalog, &[TableName]),
+        catalog: &Catalog,
+        tables: &[TableName],
         (until, transactions_wait): (Instant, Duration),
     ) -> Result<(), ReshardError> {
         self.fence.fence_deregistered(servers).await?;
@@ -249,7 +252,7 @@ impl LeavingShard {
     ) -> Result<(), ReshardError> {
         let sql = format!("LOCK TABLES {tables}");
         loop {
-            match try_lock((servers, self.shard), &mut self.conn, &sql).await {
+            match try_lock(servers, self.shard, &mut self.conn, &sql).await {
                 Ok(()) => {
                     self.conn.run("UNLOCK TABLES").await?;
                     return Ok(());
@@ -274,7 +277,7 @@ impl LeavingShard {
         until: Instant,
     ) -> Result<(), ReshardError> {
         loop {
-            match unresolved_transaction(servers, catalog, (self.shard, Duration::ZERO)).await {
+            match unresolved_transaction(servers, catalog, self.shard, Duration::ZERO).await {
                 None => return Ok(()),
                 Some(_) if Instant::now() < until => tokio::time::sleep(WAIT_POLL).await,
                 Some(why) => return Err(ReshardError::new(why)),

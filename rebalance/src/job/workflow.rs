@@ -101,11 +101,11 @@ impl<'c> Workflow<'c> {
             serving: plan.serving,
         };
         let primaries = Primaries::read(&cx.servers, &affected).await?;
-        let Some(start) = prepare(&cx.servers, &plan, (checkpoint, &primaries)).await? else {
+        let Some(start) = prepare(&cx.servers, &plan, checkpoint, &primaries).await? else {
             return Ok(None);
         };
         let tables = Rc::new(plan.tables.clone());
-        let shared = SharedState::new(cx.servers.clone(), (checkpoint, primaries), tables.clone());
+        let shared = SharedState::new(cx.servers.clone(), checkpoint, primaries, tables.clone());
         shared.needs_repair.set(start.needs_repair);
         let shared = Rc::new(shared);
         let mut streams = StreamStates::new();
@@ -120,7 +120,7 @@ impl<'c> Workflow<'c> {
             let queue = changes.clone();
             if conn.engine.has_binlog() {
                 let server_id = SERVER_ID + (job.0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
-                tasks.spawn_local(read_binlog((source, conn), server_id, from, tables, queue));
+                tasks.spawn_local(read_binlog(source, conn, server_id, from, tables, queue));
             } else {
                 tasks.spawn_local(
                     ChangeLogReader {
@@ -337,7 +337,7 @@ impl<'c> Workflow<'c> {
         let Some((catalog, reshard)) = cx.current() else {
             return Ok(None);
         };
-        let found = server_obstacles(&cx.servers, (&catalog, &self.plan), &reshard).await?;
+        let found = server_obstacles(&cx.servers, &catalog, &self.plan, &reshard).await?;
         if let Some(first) = found.first() {
             return Ok(Some(ReshardError::new(first)));
         }
@@ -345,9 +345,7 @@ impl<'c> Workflow<'c> {
             return Ok(None);
         }
         let routines = routines::install(&cx.servers, &reshard.spec.tables).await?;
-        Ok(wait_for_calls((&cx.servers, &cx.peers), routines)
-            .await
-            .err())
+        Ok(wait_for_calls(&cx.servers, &cx.peers, routines).await.err())
     }
 
     /// Attempts a cutover; returns false if it was aborted and nothing has changed.
@@ -367,7 +365,7 @@ impl<'c> Workflow<'c> {
         verifier.connect().await?;
         self.mismatches = verifier.recheck(&self.mismatches).await?;
         let with = (&cx.servers, &cx.peers);
-        let ready = Cutover::open(with, (&self.plan, &shared), &self.streams);
+        let ready = Cutover::open(with, &self.plan, &shared, &self.streams);
         let mut cutover = ready.await?;
         cutover.check_servers().await?;
         let pause = Duration::from_millis(reshard.spec.limits.pause_ms_max.into());

@@ -49,7 +49,7 @@ impl CopyPlan {
         let joins = &reshard.spec.joins[..];
         let buffered = by_shard(catalog, tables.clone());
         let tables = tables.filter(|t| !joins.is_empty() || t.is_copied());
-        let tables = tables.map(|t| moving_table(catalog, job, t, (serving, joins)));
+        let tables = tables.map(|t| moving_table(catalog, job, t, serving, joins));
         let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
         let views = Views::of(catalog);
         for table in &mut tables {

@@ -127,7 +127,8 @@ fn sharding_columns(placement: &Placement, stored: &[&str]) -> Result<Vec<usize>
 fn copied_on(
     catalog: &Catalog,
     moved: &TableMove,
-    (from, to): (&Placement, &Placement),
+    from: &Placement,
+    to: &Placement,
 ) -> BTreeSet<ShardId> {
     match moved.rebuild {
         Some(_) => BTreeSet::from_iter(catalog.shards_defining(from)),
@@ -147,7 +148,8 @@ pub(crate) fn moving_table(
     catalog: &Catalog,
     job: JobId,
     moved: &TableMove,
-    (serving, joins): (Layout, &[ShardId]),
+    serving: Layout,
+    joins: &[ShardId],
 ) -> Result<MovingTable, String> {
     let name = &moved.name;
     let table = catalog.tables.get(name);
@@ -161,7 +163,7 @@ pub(crate) fn moving_table(
     let from = placement(is_rollback)?;
     let to = placement(!is_rollback)?;
     let cross_engine = CrossEngine::of(moved, is_rollback);
-    let all = copied_on(catalog, moved, (&from, &to));
+    let all = copied_on(catalog, moved, &from, &to);
     let holders_now = holders(catalog, &from, &all);
     let keeps_source = !joins.is_empty();
     let sources = if keeps_source {

@@ -82,7 +82,7 @@ impl RowConversion {
         let change = match conversion {
             Some(c) => {
                 let names = c.columns.iter().map(|(old, new)| (old, new));
-                let change = DefinitionChange::new((&c.before, &c.after), names);
+                let change = DefinitionChange::new(&c.before, &c.after, names);
                 if is_rollback {
                     change.reversed()
                 } else {
@@ -91,7 +91,7 @@ impl RowConversion {
             }
             None => {
                 let names = serving.columns.iter().map(|c| (&c.name, &c.name));
-                DefinitionChange::new((serving, serving), names)
+                DefinitionChange::new(serving, serving, names)
             }
         };
         let copied = change.copied.iter();

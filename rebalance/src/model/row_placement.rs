@@ -81,7 +81,8 @@ impl RowPlacer {
     pub(crate) fn partition(
         &self,
         sharding: &Sharding,
-        (columns, row): (&[ResultColumn], &[u8]),
+        columns: &[ResultColumn],
+        row: &[u8],
     ) -> Result<Option<usize>, ReshardError> {
         let format = RowFormat::Binary;
         let mut cells = SmallVec::<[Option<&[u8]>; 4]>::new();

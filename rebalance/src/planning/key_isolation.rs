@@ -34,7 +34,7 @@ pub fn with_key_on(
         }
         Function::List(parts) => {
             let is_it = |v: &Vec<BoundLiteral>| compiled.key(v).is_ok_and(|k| k == key);
-            let parts = with_value_on(parts, (at, values, &is_it), to);
+            let parts = with_value_on(parts, at, values, &is_it, to);
             Ok((Function::List(parts), String::new()))
         }
         Function::Range(parts) => {
@@ -42,7 +42,7 @@ pub fn with_key_on(
             let ([KeyValue::Number(n)], true) = (&key[..], is_whole) else {
                 return Err(PlacementError::NotIntegerRange);
             };
-            let parts = with_number_on(parts, (at, *n), to);
+            let parts = with_number_on(parts, at, *n, to);
             Ok((Function::Range(parts), String::new()))
         }
     }
@@ -98,7 +98,9 @@ fn new_name<'p>(of: &str, known: impl Iterator<Item = &'p str> + Clone) -> Strin
 
 fn with_value_on(
     mut parts: Vec<ListPartition>,
-    (at, values, is_it): (usize, &[BoundLiteral], &dyn Fn(&Vec<BoundLiteral>) -> bool),
+    at: usize,
+    values: &[BoundLiteral],
+    is_it: &dyn Fn(&Vec<BoundLiteral>) -> bool,
     to: ShardId,
 ) -> Vec<ListPartition> {
     let name = new_name(&parts[at].name, parts.iter().map(|p| p.name.as_str()));
@@ -123,7 +125,8 @@ fn with_value_on(
 /// Splits the partition at `at` into up to three, and moves the one that holds only `number`.
 fn with_number_on(
     mut parts: Vec<RangePartition>,
-    (at, number): (usize, i128),
+    at: usize,
+    number: i128,
     to: ShardId,
 ) -> Vec<RangePartition> {
     let part = parts[at].clone();

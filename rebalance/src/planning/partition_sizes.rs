@@ -79,11 +79,11 @@ async fn on_shard(
         // The first pass collects the strings whose collation weights must be fetched.
         let placer = RowPlacer::default();
         for row in some {
-            placer.partition(sharding, (rows.columns(), row))?;
+            placer.partition(sharding, rows.columns(), row)?;
         }
         placer.learn(conn).await?;
         for row in some {
-            let at = placer.partition(sharding, (rows.columns(), row))?;
+            let at = placer.partition(sharding, rows.columns(), row)?;
             if let Some(sum) = at.and_then(|at| out.get_mut(at)) {
                 *sum += bytes / sample.len() as u64;
             }

@@ -55,7 +55,7 @@ pub fn plan_rebuild(catalog: &Catalog, request: RebuildRequest<'_>) -> Result<Ne
     let table = request.table;
     let after = request.altered.definition.clone();
     let names = request.columns.iter().map(|(old, new)| (old, new));
-    let change = DefinitionChange::new((&table.definition, &after), names);
+    let change = DefinitionChange::new(&table.definition, &after, names);
     check_columns(&change)?;
     check_dependents(catalog, &request, &change)?;
     let (placement, moves_rows) = new_placement(table, &change)?;
@@ -64,7 +64,7 @@ pub fn plan_rebuild(catalog: &Catalog, request: RebuildRequest<'_>) -> Result<Ne
         placement,
         ..request.altered.clone()
     };
-    let needs_index_check = needs_index_check(catalog, (&request, &altered), &change)?;
+    let needs_index_check = needs_index_check(catalog, &request, &altered, &change)?;
     let modes = CONVERSION_MODES
         .into_iter()
         .filter(|m| request.sql_mode.contains(m));
@@ -245,7 +245,8 @@ fn check_session(
 /// not be found out, or not be taken back.
 fn needs_index_check(
     catalog: &Catalog,
-    (request, altered): (&RebuildRequest<'_>, &Table),
+    request: &RebuildRequest<'_>,
+    altered: &Table,
     change: &DefinitionChange<'_>,
 ) -> Result<bool, String> {
     if let Some((_, why)) = unenforceable_keys(catalog, request.renamed, altered).first() {

@@ -74,7 +74,7 @@ pub async fn dry_run_cutover(
     out.note("every proxy responds", reached.err().map(|e| e.to_string()));
     let unfenceable = find_unfenceable(&servers, &plan.affected_shards(), None).await?;
     out.note("every proxy can be fenced", unfenceable.map(|b| b.why));
-    let found = server_obstacles(&servers, (catalog, &plan), known).await?;
+    let found = server_obstacles(&servers, catalog, &plan, known).await?;
     out.obstacles.extend(found);
     let mut in_use = None;
     for shard in plan.buffered.keys().copied() {

@@ -73,7 +73,7 @@ pub async fn run_preflight(
     let later = later.as_ref().unwrap_or(&catalog);
     for moved in &asked.tables {
         if let Some(table) = catalog.tables.get(&moved.name) {
-            let found = check_definition((&catalog, later), table, moved);
+            let found = check_definition(&catalog, later, table, moved);
             out.obstacles.extend(found);
         }
     }
@@ -111,9 +111,9 @@ pub async fn run_preflight(
     out.obstacles.extend(too_many_foreign_keys(&plan, asked));
     out.direct_sessions = direct_sessions::describe(&servers, &plan).await;
     for shard in plan.affected_shards() {
-        check_server((&servers, shard), &asked.tables, &mut out).await?;
+        check_server(&servers, shard, &asked.tables, &mut out).await?;
     }
-    match check_tables(&servers, (&catalog, &plan), &reshard, &mut out).await {
+    match check_tables(&servers, &catalog, &plan, &reshard, &mut out).await {
         // An error caused by a missing privilege must not hide the report that names the privilege.
         Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
         done => done?,
@@ -136,7 +136,7 @@ async fn check_without_plan(
         }
     }
     for shard in catalog.shard_ids() {
-        check_server((servers, shard), moves, out).await?;
+        check_server(servers, shard, moves, out).await?;
     }
     match dependent_objects(servers, catalog, moves).await {
         Ok(found) => out.obstacles.extend(found),
@@ -164,7 +164,8 @@ fn too_many_foreign_keys(plan: &CopyPlan, asked: &NewReshard) -> Option<String> 
 /// Finds objects on the servers, existing or being created, that a cutover would break.
 pub(crate) async fn server_obstacles(
     servers: &Servers,
-    (catalog, plan): (&Catalog, &CopyPlan),
+    catalog: &Catalog,
+    plan: &CopyPlan,
     reshard: &Reshard,
 ) -> Result<Vec<String>, ReshardError> {
     let mut found = inbound_foreign_keys(servers, plan).await?;
@@ -297,7 +298,8 @@ async fn estimate(
 /// Checks a server's settings and the account's privileges on the tables, and records its binlog retention
 /// and free disk space.
 async fn check_server(
-    (servers, shard): (&Servers, ShardId),
+    servers: &Servers,
+    shard: ShardId,
     tables: &[TableMove],
     out: &mut PreflightReport,
 ) -> Result<(), ReshardError> {
@@ -327,13 +329,14 @@ async fn check_server(
 
 async fn check_tables(
     servers: &Servers,
-    (catalog, plan): (&Catalog, &CopyPlan),
+    catalog: &Catalog,
+    plan: &CopyPlan,
     reshard: &Reshard,
     out: &mut PreflightReport,
 ) -> Result<(), ReshardError> {
     let unfenceable = find_unfenceable(servers, &plan.affected_shards(), None).await?;
     out.obstacles.extend(unfenceable.map(|b| b.why));
-    let found = server_obstacles(servers, (catalog, plan), reshard).await?;
+    let found = server_obstacles(servers, catalog, plan, reshard).await?;
     out.obstacles.extend(found);
     out.obstacles
         .extend(check_constraints::find_name_conflicts(servers, plan).await?);
@@ -372,7 +375,8 @@ fn has_empty_member(data_type: &str) -> bool {
 
 /// Checks a table's definition. `later` is the catalog after the cutover.
 fn check_definition(
-    (catalog, later): (&Catalog, &Catalog),
+    catalog: &Catalog,
+    later: &Catalog,
     table: &Table,
     moved: &TableMove,
 ) -> Vec<String> {

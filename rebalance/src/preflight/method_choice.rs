@@ -126,7 +126,7 @@ async fn choose(
             }
             if table.sources.contains(shard) {
                 let rows = (&*quoted(&table.name), &*table.verified_rows("TRUE"));
-                let size = measure(&mut conn, (catalog, table), rows, rows_max + 1).await?;
+                let size = measure(&mut conn, catalog, table, rows, rows_max + 1).await?;
                 total += size;
                 sizes.push((servers.name(*shard), size));
             }
@@ -215,12 +215,12 @@ async fn may_move_undecided_keys(
     let placer = RowPlacer::default();
     while rows.next_row(conn).await? {
         // This collects the strings whose collation weights must be fetched.
-        placer.partition(to, (rows.columns(), rows.row()))?;
+        placer.partition(to, rows.columns(), rows.row())?;
         keys.push(rows.row().to_vec());
     }
     placer.learn(conn).await?;
     for key in &keys {
-        let at = placer.partition(to, (rows.columns(), key))?;
+        let at = placer.partition(to, rows.columns(), key)?;
         let partition = at.and_then(|at| to.group.partitions().get(at));
         if !partition.is_some_and(|p| table.stays_on(p.shard)) {
             return Ok(true);

@@ -46,7 +46,8 @@ impl Replicas {
     /// connection to the primary. Unreachable and stopped replicas are ignored.
     pub(crate) async fn find_lagging(
         &mut self,
-        (shard, conn): (ShardId, &mut ServerConn),
+        shard: ShardId,
+        conn: &mut ServerConn,
         max_s: u32,
     ) -> Option<(String, u64)> {
         let is_old = |l: &ReplicaList| l.at.elapsed() > LIST_INTERVAL;

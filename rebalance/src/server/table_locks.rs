@@ -34,7 +34,8 @@ pub(crate) async fn wait_briefly(conn: &mut ServerConn) -> Result<(), ReshardErr
 /// Runs a `LOCK TABLES` statement. If the tables are in use, the error satisfies
 /// [`ReshardError::is_lock_conflict`].
 pub(crate) async fn try_lock(
-    (servers, shard): (&Servers, ShardId),
+    servers: &Servers,
+    shard: ShardId,
     conn: &mut ServerConn,
     lock: &str,
 ) -> Result<(), ReshardError> {

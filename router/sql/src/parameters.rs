@@ -58,8 +58,10 @@ pub fn parse_using(mut c: Cursor<'_>) -> Option<Vec<UsingArgument<'_>>> {
 /// Substitutes `values` for the `?` markers in order, preserving result column names. The error describes a
 /// parameter position where a literal would have a different meaning.
 pub fn substitute(
-    (text, tokens): (&[u8], &[Token]),
-    (mode, flavor): (LexMode, Flavor),
+    text: &[u8],
+    tokens: &[Token],
+    mode: LexMode,
+    flavor: Flavor,
     values: &[ParameterValue],
 ) -> Result<Vec<u8>, &'static str> {
     let start = Cursor::new(text, tokens, mode);
@@ -246,7 +248,7 @@ mod tests {
         };
         let lexed = Lexed::new(text.as_bytes(), mode, flavor).unwrap();
         let values = vec![value; text.matches('?').count()];
-        let text = substitute((text.as_bytes(), &lexed.tokens), (mode, flavor), &values)?;
+        let text = substitute(text.as_bytes(), &lexed.tokens, mode, flavor, &values)?;
         let words: Vec<_> = str::from_utf8(&text).unwrap().split_whitespace().collect();
         Ok(words.join(" "))
     }

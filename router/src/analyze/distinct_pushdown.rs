@@ -62,7 +62,7 @@ impl<'a> Analysis<'a> {
         }
         let mut columns = Vec::new();
         for expression in expressions.into_iter().chain(&block.having) {
-            self.add_columns(expression, (i, definition), &mut columns)?;
+            self.add_columns(expression, i, definition, &mut columns)?;
         }
         let has_all = |k: &UniqueKey| {
             k.columns
@@ -98,7 +98,8 @@ impl<'a> Analysis<'a> {
     fn add_columns(
         &self,
         expression: &AnalyzedExpr<'a>,
-        (i, definition): (TableInstanceId, &TableDefinition),
+        i: TableInstanceId,
+        definition: &TableDefinition,
         out: &mut Vec<(String, bool)>,
     ) -> Option<()> {
         let properties = self.properties(expression);

@@ -55,7 +55,8 @@ pub(crate) fn views_aggregate(ctx: PlanContext<'_>, names: &ReferencedTables) ->
 /// Returns true when in doubt.
 pub(crate) fn may_run(
     ctx: PlanContext<'_>,
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     statement: &Statement,
     names: &ReferencedTables,
     calls: StoredCalls,

@@ -57,7 +57,8 @@ pub struct StoredFunction {
 /// The stored functions that a statement may call. `None` if the database of one is unknown, or if one has
 /// the name of a built-in function, with which the planner could confuse it.
 pub fn called(
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     database: Option<&str>,
     flavor: Flavor,
 ) -> Option<Vec<TableName>> {
@@ -71,7 +72,7 @@ pub fn called(
 impl StoredFunction {
     /// Analyzes the SHOW CREATE FUNCTION or SHOW CREATE PROCEDURE output of a routine in `database`. `None`
     /// if the routine may depend on more than its arguments.
-    pub fn read((create, sql_mode): (&str, &str), database: &str, flavor: Flavor) -> Option<Self> {
+    pub fn read(create: &str, sql_mode: &str, database: &str, flavor: Flavor) -> Option<Self> {
         let text = create.as_bytes();
         let mode = LexMode::from_sql_mode(sql_mode);
         // Under sql_mode ORACLE a function can be called without parentheses.
@@ -237,7 +238,7 @@ mod tests {
         let create = format!(
             "CREATE DEFINER=`a`@`b` {kind} `f`(x INT, IN y DECIMAL(9,2)) RETURNS int(11) {body}"
         );
-        StoredFunction::read((&create, ""), "d", Flavor::default())
+        StoredFunction::read(&create, "", "d", Flavor::default())
     }
 
     #[test]

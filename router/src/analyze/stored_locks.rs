@@ -35,7 +35,7 @@ pub fn check_temporary(
 }
 
 /// True if a FOR UPDATE in the definition may apply to a table or view named `table`, which need not exist.
-pub fn may_lock((text, tokens): (&[u8], &[Token]), table: &str) -> bool {
+pub fn may_lock(text: &[u8], tokens: &[Token], table: &str) -> bool {
     let mut names = locked_names(text, tokens).flatten();
     names.any(|name| name_of(text, name).is_some_and(|n| n.eq_ignore_ascii_case(table)))
 }

@@ -73,7 +73,8 @@ const KEYWORDS_AFTER_TABLE: [&[u8]; 24] = [
 /// Finds the references to those tables of `schema` that `which` recognizes, with `database` as the current
 /// database. The result is empty unless at least one is a row source.
 pub(crate) fn find_names<T: Copy>(
-    (database, schema): (Option<&str>, &str),
+    database: Option<&str>,
+    schema: &str,
     text: &[u8],
     tokens: &[Token],
     which: impl Fn(&str) -> Option<T>,

@@ -77,13 +77,13 @@ pub fn referenced_tables(
         let second = if dot { tokens.get(i + 1) } else { None };
         if let Some(second) = second.and_then(|t| name_of(text, *t)) {
             if catalog.databases.contains_key(&name) {
-                out.look_up(catalog, (&name, &second), || true);
+                out.look_up(catalog, &name, &second, || true);
             } else if !is_system_schema(&name) && positions.contains(i - 1) {
                 out.unknown.get_or_insert(TableName::new(&name, second));
             }
         }
         if let Some(d) = database.filter(|_| !is_in_database(catalog, text, tokens, i - 1)) {
-            out.look_up(catalog, (d, &name), || may_be_table(&positions, i - 1));
+            out.look_up(catalog, d, &name, || may_be_table(&positions, i - 1));
         }
     }
     out
@@ -138,7 +138,8 @@ impl ReferencedTables {
     fn look_up(
         &mut self,
         catalog: &Catalog,
-        (database, name): (&str, &str),
+        database: &str,
+        name: &str,
         may_be_table: impl Fn() -> bool,
     ) {
         if let Some(table) = catalog.table(database, name) {

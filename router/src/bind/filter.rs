@@ -81,7 +81,8 @@ impl FilterText {
     /// Renders `column = value` for a literal or parameter of the statement.
     pub(crate) fn equal(
         column: &str,
-        (source, tokens): (ValueSource, TokenRange),
+        source: ValueSource,
+        tokens: TokenRange,
         kind: ComparedKind,
         args: &Args<'_>,
     ) -> Option<Self> {

@@ -217,7 +217,7 @@ impl UniqueValue {
                 let shard = keys
                     .entry_shard((key, index), &value, args.text_keys)
                     .ok()?;
-                Some((shard, keys.read_owner((key, index), &value)))
+                Some((shard, keys.read_owner(key, index, &value)))
             }
             None => None,
         };

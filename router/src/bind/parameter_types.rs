@@ -40,7 +40,7 @@ pub struct InnerQuery {
 
 /// Extracts the queries of a SET or CREATE TABLE. `None` for other statements, and if no query has a
 /// parameter.
-pub fn inner_query(plan: &Plan, (text, tokens): (&[u8], &[Token])) -> Option<InnerQuery> {
+pub fn inner_query(plan: &Plan, text: &[u8], tokens: &[Token]) -> Option<InnerQuery> {
     let is_in = |range: &Range<usize>, t: &Token| range.contains(&(t.start as usize));
     let (head, parts): (&[u8], Vec<Range<usize>>) = match plan {
         Plan::Local(local) => {
@@ -82,7 +82,8 @@ fn begins_query(text: &[u8], token: Token) -> bool {
 /// # Errors
 /// If there is no such literal: the end of the sentence "... is not supported with a parameter".
 pub fn fit(
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     types: &[u8],
     values: &mut [ParameterValue],
 ) -> Result<(), &'static str> {
@@ -93,7 +94,7 @@ pub fn fit(
     // written ones for a literal.
     let markers = (0..tokens.len()).filter(|at| tokens[*at].kind == TokenKind::Param);
     let mut markers = markers.zip(types);
-    if markers.any(|(at, kind)| *kind == t::TIME && is_in_list((text, tokens), at)) {
+    if markers.any(|(at, kind)| *kind == t::TIME && is_in_list(text, tokens, at)) {
         return Err("of type TIME in an IN list, on MySQL servers");
     }
     let mut all = values.iter_mut().zip(types);
@@ -101,7 +102,7 @@ pub fn fit(
 }
 
 /// True if the token at index `at` starts an item of an IN list that has several items.
-fn is_in_list((text, tokens): (&[u8], &[Token]), at: usize) -> bool {
+fn is_in_list(text: &[u8], tokens: &[Token], at: usize) -> bool {
     let is = |n: usize, op| is_op_at(tokens, n, op);
     let before = at.saturating_sub(1);
     if !(is(before, Op::Comma) || is(before, Op::LParen) && is(at + 1, Op::Comma)) {

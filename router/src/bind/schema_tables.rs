@@ -105,7 +105,8 @@ pub(crate) fn edits(
 /// Rewrites a query to read the corrected tables.
 pub fn rewrite(
     (database, flavor): (Option<&str>, Flavor),
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     edits: &[SchemaTableEdit],
 ) -> Vec<u8> {
     // MariaDB names a result column as the query spells it, except for columns of a derived table.
@@ -115,7 +116,7 @@ pub fn rewrite(
     let mut splices = Splices::default();
     for edit in edits {
         let query = edit.query(&written, flavor);
-        for (range, with) in in_place_of((edit.table, &query), database, text, tokens) {
+        for (range, with) in in_place_of(edit.table, &query, database, text, tokens) {
             splices.replace(range, with);
         }
     }

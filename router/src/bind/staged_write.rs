@@ -175,7 +175,7 @@ fn equal(
         KeyType::Timestamp { .. } => return None,
         KeyType::Bytes { .. } | KeyType::Binary { .. } | KeyType::Uuid => return None,
     };
-    let condition = FilterText::equal(&column.name, (source, tokens), kind, args)?;
+    let condition = FilterText::equal(&column.name, source, tokens, kind, args)?;
     Some((key, condition))
 }
 

@@ -84,7 +84,8 @@ pub fn account_name(named: &NamedUser, current: &UserName) -> UserName {
 /// # Errors
 /// The user does not have one of the roles.
 pub fn chosen_roles(
-    (account, user): (&UserName, Option<&User>),
+    account: &UserName,
+    user: Option<&User>,
     choice: &RoleChoice,
     mariadb: bool,
 ) -> Result<BTreeSet<String>, ClientError> {
@@ -178,7 +179,7 @@ impl AccountPlanner<'_> {
                 roles,
                 users,
                 with_admin,
-            } => self.roles((roles, users), *revoke, *with_admin),
+            } => self.roles(roles, users, *revoke, *with_admin),
             AccountStatement::SetRole(_) => Ok(()),
             AccountStatement::Unsupported(what) => Err(AdminError::AccountOption {
                 what: what.to_string(),
@@ -233,7 +234,7 @@ impl AccountPlanner<'_> {
                 self.create_user(&account, secret.is_some())?;
             }
             if let Some(RoleChoice::Listed(roles)) = &list.default_roles {
-                self.roles((roles, std::slice::from_ref(user)), false, false)?;
+                self.roles(roles, std::slice::from_ref(user), false, false)?;
             }
             self.configure(&account, secret.as_ref(), list)?;
         }
@@ -300,7 +301,8 @@ impl AccountPlanner<'_> {
             return Ok(());
         };
         let roles = chosen_roles(
-            (account, self.plan.catalog.user(account)),
+            account,
+            self.plan.catalog.user(account),
             choice,
             self.session.mariadb,
         )?;

@@ -76,9 +76,8 @@ impl Planner<'_> {
                 }
             },
             Ddl::AlterTable { table, actions, .. } => {
-                let check = |table: &Arc<Table>| {
-                    alter::check_alter(catalog, table, actions, (text, tokens))
-                };
+                let check =
+                    |table: &Arc<Table>| alter::check_alter(catalog, table, actions, text, tokens);
                 self.ctx.table(table).map_or(Ok(()), check)
             }
             Ddl::RenameTable { pairs, if_exists } => {

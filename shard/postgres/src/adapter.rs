@@ -116,7 +116,8 @@ impl PostgresAdapter {
         let responder = Responder::new(served, class.capabilities(false));
         let dialect = Dialect::new(dialect, catalog.lower_case_names);
         let session = Session::new(
-            (login, class),
+            login,
+            class,
             responder,
             Backend::new(connection),
             dialect,

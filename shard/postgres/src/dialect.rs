@@ -102,7 +102,8 @@ impl Dialect {
     pub(crate) async fn load<'r>(
         &mut self,
         restore: &str,
-        (name, columns): (&TableName, &[PgColumn]),
+        name: &TableName,
+        columns: &[PgColumn],
         rows: impl Iterator<Item = &'r PgRow>,
         first_number: Option<usize>,
     ) -> Outcome {

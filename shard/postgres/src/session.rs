@@ -74,7 +74,8 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(
-        (login, class): (Login, ConnClass),
+        login: Login,
+        class: ConnClass,
         responder: Responder,
         backend: Backend,
         dialect: Dialect,

@@ -39,7 +39,8 @@ pub enum ProbeOutcome {
 /// settings, and `manager` the management account's. The caller holds the table's DDL lock. An error may be
 /// due to the copy, and says nothing about the statement.
 pub async fn probe(
-    (user, manager): (&mut ServerConn, &mut ServerConn),
+    user: &mut ServerConn,
+    manager: &mut ServerConn,
     table: &Table,
     (text, clauses): (&[u8], &AlterClauses),
 ) -> Result<ProbeOutcome, ShardError> {
@@ -52,7 +53,7 @@ pub async fn probe(
         table.name.quoted()
     );
     manager.run(&like).await?;
-    let outcome = match alter(user, &copy, (text, clauses)).await {
+    let outcome = match alter(user, &copy, text, clauses).await {
         Ok(algorithm) => describe(manager, table, &copy, algorithm).await,
         Err(ShardError::Server { mut err, .. })
             if MISTAKE_CODES.contains(&err.code) || UNSUPPORTED_CODES.contains(&err.code) =>
@@ -82,7 +83,8 @@ pub async fn drop_copy(conn: &mut ServerConn, table: &Table) -> Result<(), Shard
 async fn alter(
     conn: &mut ServerConn,
     copy: &TableName,
-    (text, clauses): (&[u8], &AlterClauses),
+    text: &[u8],
+    clauses: &AlterClauses,
 ) -> Result<ServerAlgorithm, ShardError> {
     let mut attempts = vec![(ServerAlgorithm::Instant, ("INSTANT", "DEFAULT"))];
     match clauses.algorithm {

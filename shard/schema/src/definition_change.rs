@@ -115,7 +115,8 @@ pub fn implicit_default(c: &Column) -> Option<&'static str> {
 impl<'d> DefinitionChange<'d> {
     /// Pairs the columns by their names in `from` and in `to`. Generated columns of `to` are not copied.
     pub fn new<'n>(
-        (from, to): (&'d TableDefinition, &'d TableDefinition),
+        from: &'d TableDefinition,
+        to: &'d TableDefinition,
         names: impl Iterator<Item = (&'n String, &'n String)>,
     ) -> Self {
         let pairs = names.filter_map(|(old, new)| from.column(old).zip(to.column(new)));
@@ -126,7 +127,7 @@ impl<'d> DefinitionChange<'d> {
     /// Returns the same change in the opposite direction.
     pub fn reversed(&self) -> DefinitionChange<'d> {
         let names = self.copied.iter().map(|(old, new)| (&new.name, &old.name));
-        DefinitionChange::new((self.to, self.from), names)
+        DefinitionChange::new(self.to, self.from, names)
     }
 
     /// Returns the column that gets the values of the old column `name`, after that column.

@@ -108,7 +108,7 @@ pub async fn with_exact_literals(
         let Some(column) = column.filter(|_| !suspect_literals.is_empty()) else {
             continue;
         };
-        let values = values(conn, (name, &column), &suspect_literals).await?;
+        let values = values(conn, name, &column, &suspect_literals).await?;
         if values.len() != suspect_literals.len() {
             return Err(conn.broken(&unreadable));
         }
@@ -151,7 +151,8 @@ fn suspect_literals(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, Strin
 /// inserting into a copy of the column.
 async fn values(
     conn: &mut ServerConn,
-    (name, column): (&TableName, &str),
+    name: &TableName,
+    column: &str,
     suspect_literals: &[(usize, String)],
 ) -> Result<Vec<String>, ShardError> {
     let [probe, table] = [PROBE_TABLE, &name.table].map(|t| quote_qualified(&name.database, t));

@@ -91,7 +91,7 @@ impl StoredObject {
     /// True if the definition may modify a table or view named `table`, or lock it FOR UPDATE.
     pub fn may_modify_or_lock(&self, table: &str, flavor: Flavor) -> bool {
         self.may_satisfy(flavor, |text, lexed| {
-            changes(text, &lexed.tokens, table) || may_lock((text, &lexed.tokens), table)
+            changes(text, &lexed.tokens, table) || may_lock(text, &lexed.tokens, table)
         })
     }
 
@@ -177,7 +177,7 @@ impl<'a> RoutineSync<'a> {
         found.retain(|object| {
             object.may_satisfy(flavor, |text, lexed| {
                 let database = Some(object.name.database.as_str());
-                let all = calls((text, &lexed.tokens), database, (flavor, object.mode));
+                let all = calls(text, &lexed.tokens, database, flavor, object.mode);
                 all.iter().any(|call| call.may_name(id))
             })
         });
@@ -294,7 +294,7 @@ impl<'a> RoutineSync<'a> {
                 .values()
                 .filter_map(|(r, _)| r.definition.as_ref());
             let definers = definitions.filter_map(|d| Definer::read(&d.definer));
-            create_definers(manager, (self.catalog, shard), definers.collect()).await?;
+            create_definers(manager, self.catalog, shard, definers.collect()).await?;
         }
         // Creating a routine changes the session's settings, so the connection is not shared.
         let mut conn = connect(handle.privileged_login()).await?;
@@ -338,7 +338,7 @@ pub fn callees(id: &RoutineId, definition: &RoutineDefinition, flavor: Flavor) -
     let text = definition.create.as_bytes();
     let mode = LexMode::from_sql_mode(&definition.sql_mode);
     let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
-    let all = calls((text, &tokens), Some(&id.name.database), (flavor, mode));
+    let all = calls(text, &tokens, Some(&id.name.database), flavor, mode);
     all.into_iter().map(|call| call.id).collect()
 }
 
@@ -395,7 +395,8 @@ async fn is_superuser(conn: &mut ServerConn, user: &str, host: &str) -> Result<b
 /// Creates the definer accounts that a shard lacks.
 async fn create_definers(
     manager: &Login,
-    (catalog, shard): (&Catalog, ShardId),
+    catalog: &Catalog,
+    shard: ShardId,
     mut missing: Vec<Definer>,
 ) -> Result<(), ShardError> {
     let mut conn = ManagementConn::connect(manager).await?;

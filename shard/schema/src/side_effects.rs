@@ -89,8 +89,7 @@ pub fn check_trigger(
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
     }
     let own = (&**sharding, definition);
-    if let Err((table, why)) = check_colocated((catalog, &name.database), own, &analysis.statements)
-    {
+    if let Err((table, why)) = check_colocated(catalog, &name.database, own, &analysis.statements) {
         let table = table.to_string();
         return Err(RuleObstacle::TriggerBeyondShard {
             trigger,

@@ -21,7 +21,8 @@ pub enum StagingMode {
 /// Builds the staging table definition from SHOW CREATE TABLE output. The error says why the table cannot be
 /// staged.
 pub fn staging_table(
-    (create, flavor): (&str, Flavor),
+    create: &str,
+    flavor: Flavor,
     database: &str,
     table: &str,
     change: StagingMode,
@@ -150,7 +151,7 @@ mod tests {
 
     #[test]
     fn update_staging_retains_keys_and_checks() {
-        let t = staging_table((CREATE, Flavor::default()), "d", "t", StagingMode::Update).unwrap();
+        let t = staging_table(CREATE, Flavor::default(), "d", "t", StagingMode::Update).unwrap();
         assert_eq!(t.columns, ["id", "a", "at"]);
         assert_eq!(
             (&t.primary[..], &t.unique[..]),
@@ -170,7 +171,7 @@ mod tests {
 
     #[test]
     fn insert_staging_omits_keys() {
-        let t = staging_table((CREATE, Flavor::default()), "d", "t", StagingMode::Insert).unwrap();
+        let t = staging_table(CREATE, Flavor::default(), "d", "t", StagingMode::Insert).unwrap();
         assert!(t.create.contains("(`id` bigint(20), `a`"), "{}", t.create);
         assert!(!t.create.contains("PRIMARY KEY (`id`)") && t.create.contains("CHECK"));
         assert!(t.create.contains("PRIMARY KEY (`__shardwright_row`)"));

@@ -31,7 +31,7 @@ pub struct TempTableDefinition {
 
 impl TempTableDefinition {
     /// Adds a DOUBLE column that is loaded last, and that `SELECT *` omits.
-    pub fn add_invisible_double(&mut self, (database, table): (&str, &str), column: &str) {
+    pub fn add_invisible_double(&mut self, database: &str, table: &str, column: &str) {
         let head = format!("{} (", quote_qualified(database, table));
         let longer = format!("{head}{} DOUBLE INVISIBLE, ", quote_name(column));
         self.create = self.create.replacen(&head, &longer, 1);
@@ -66,7 +66,8 @@ impl<S: Into<String>> From<S> for UnsupportedDefinition {
 /// `keeps` selects the columns that the statement may use, and `shows` those whose keys may matter. The
 /// primary key is always retained. The error says why the table cannot be gathered.
 pub fn temp_table_for_table(
-    (create, flavor): (&str, Flavor),
+    create: &str,
+    flavor: Flavor,
     (database, table): (&str, &str),
     keeps: impl Fn(&str) -> bool,
     shows: impl Fn(&str) -> bool,
@@ -425,7 +426,7 @@ mod tests {
 
     #[test]
     fn keys_and_collations_are_retained() {
-        let all = temp_table_for_table((CREATE, Flavor::default()), ("d", "t"), |_| true, |_| true)
+        let all = temp_table_for_table(CREATE, Flavor::default(), ("d", "t"), |_| true, |_| true)
             .unwrap();
         assert_eq!(all.columns, ["id", "a,b", "g", "j"]);
         assert_eq!(
@@ -442,7 +443,8 @@ mod tests {
     #[test]
     fn unused_columns_and_their_keys_are_omitted() {
         let some = temp_table_for_table(
-            (CREATE, Flavor::default()),
+            CREATE,
+            Flavor::default(),
             ("d", "t"),
             |c| c == "g",
             |_| true,
@@ -451,9 +453,8 @@ mod tests {
         assert_eq!(some.columns, ["id", "g"]);
         assert!(some.create.contains("PRIMARY KEY") && !some.create.contains("UNIQUE"));
         let plain = CREATE.replace("PRIMARY KEY (`id`,`g`),", "");
-        let none =
-            temp_table_for_table((&plain, Flavor::default()), ("d", "t"), |_| false, |_| true)
-                .unwrap();
+        let none = temp_table_for_table(&plain, Flavor::default(), ("d", "t"), |_| false, |_| true)
+            .unwrap();
         assert_eq!(none.columns, ["id"]);
         assert!(!none.create.contains("KEY"));
     }
@@ -462,22 +463,17 @@ mod tests {
     fn unsupported_tables_are_refused() {
         let lossy = "CREATE TABLE `t` (`a` varchar(3) CHARACTER SET sjis)";
         assert!(
-            temp_table_for_table((lossy, Flavor::default()), ("d", "t"), |_| true, |_| true)
-                .is_err()
+            temp_table_for_table(lossy, Flavor::default(), ("d", "t"), |_| true, |_| true).is_err()
         );
         let versioned = "CREATE TABLE `t` (`a` int) ENGINE=InnoDB WITH SYSTEM VERSIONING";
         assert!(
-            temp_table_for_table(
-                (versioned, Flavor::default()),
-                ("d", "t"),
-                |_| true,
-                |_| true
-            )
-            .is_err()
+            temp_table_for_table(versioned, Flavor::default(), ("d", "t"), |_| true, |_| true)
+                .is_err()
         );
         assert!(
             temp_table_for_table(
-                ("CREATE VIEW `v` AS select 1", Flavor::default()),
+                "CREATE VIEW `v` AS select 1",
+                Flavor::default(),
                 ("d", "v"),
                 |_| true,
                 |_| true

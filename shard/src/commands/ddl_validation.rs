@@ -109,8 +109,10 @@ impl ServerConn {
     /// Returns true if a row's values in `columns` have no matching row in `referred` of `parent`.
     pub async fn has_orphans(
         &mut self,
-        (table, columns): (&TableName, &[String]),
-        (parent, referred): (&TableName, &[String]),
+        table: &TableName,
+        columns: &[String],
+        parent: &TableName,
+        referred: &[String],
     ) -> Result<bool, ShardError> {
         let pairs = columns.iter().zip(referred);
         let pairs = pairs.map(|(c, r)| (quote_name(c), quote_name(r)));
@@ -133,7 +135,8 @@ impl ServerConn {
     /// Returns true if a row would be assigned a generated value when `column` becomes AUTO_INCREMENT.
     pub async fn has_rows_without_id(
         &mut self,
-        (table, column): (&TableName, &str),
+        table: &TableName,
+        column: &str,
         zero_is_value: bool,
     ) -> Result<bool, ShardError> {
         let table = table.quoted();

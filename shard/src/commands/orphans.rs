@@ -14,7 +14,8 @@ impl ServerConn {
     /// session must use utf8mb4 and backslash escapes.
     pub async fn highest_values(
         &mut self,
-        (table, columns): (&Table, &[String]),
+        table: &Table,
+        columns: &[String],
         limit: usize,
     ) -> Result<Vec<Vec<String>>, ShardError> {
         let class = |name: &String| table.definition.column(name).and_then(ValueClass::of);
@@ -51,7 +52,8 @@ impl ServerConn {
     /// Returns those of `values`, which are SQL literals for `columns`, that no row of the table has.
     pub async fn missing_values(
         &mut self,
-        (table, columns): (&TableName, &[String]),
+        table: &TableName,
+        columns: &[String],
         values: &[Vec<String>],
     ) -> Result<Vec<Vec<String>>, ShardError> {
         let exists = |value: &Vec<String>| {

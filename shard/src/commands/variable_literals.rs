@@ -55,7 +55,7 @@ async fn variables_with_hints(
         Some(first) => first.insert_str(0, comment),
         None => return Ok(Vec::new()),
     }
-    let row = one_row(conn, (&list, ""), list.len()).await?;
+    let row = one_row(conn, &list, "", list.len()).await?;
     let (columns, row) = row.ok_or_else(|| conn.broken(NO_ROW))?;
     let values = row.into_iter().zip(&columns);
     let literals = values.map(|(cell, column)| system_literal(cell, column));
@@ -100,7 +100,7 @@ async fn user_variables_where(
         format!("{v}, HEX({v}), COLLATION({v})")
     };
     let list: Vec<_> = names.iter().map(item).collect();
-    let Some((columns, row)) = one_row(conn, (&list, condition), 3 * list.len()).await? else {
+    let Some((columns, row)) = one_row(conn, &list, condition, 3 * list.len()).await? else {
         return Ok(None);
     };
     let mut cells = row.into_iter();
@@ -118,7 +118,8 @@ async fn user_variables_where(
 
 async fn one_row(
     conn: &mut ServerConn,
-    (list, condition): (&[String], &str),
+    list: &[String],
+    condition: &str,
     width: usize,
 ) -> Result<Option<(Vec<ResultColumn>, TextRow)>, ShardError> {
     // The session's sql_select_limit may be 0.

@@ -60,7 +60,7 @@ fn one_statement() -> Interval {
 }
 
 /// Queries a range, and checks that totals, digests and series agree with the times in `sent`.
-fn check(rollups: &mut Rollups, (from_s, to_s): (u64, u64), sent: &[u64]) -> HistoryReport {
+fn check(rollups: &mut Rollups, from_s: u64, to_s: u64, sent: &[u64]) -> HistoryReport {
     let range = TimeRange { from_s, to_s };
     let now_s = *sent.last().unwrap();
     let [load, digests] = [Selection::Load, Selection::Digests]
@@ -111,7 +111,7 @@ fn random_ranges_count_exactly_across_restarts() {
         sent.push(now_s);
         let from_s = (START_S + next(&mut seed, now_s - START_S + 1)) / 60 * 60;
         let to_s = from_s + 60 * (1 + next(&mut seed, 2_000));
-        let range = check(&mut rollups, (from_s, to_s), &sent).range;
+        let range = check(&mut rollups, from_s, to_s, &sent).range;
         assert_eq!((range.from_s, range.to_s), (from_s, to_s.min(now_s + 1)));
     }
 }
@@ -134,7 +134,7 @@ fn old_days_lose_their_minutes_first_and_then_expire() {
         dir.names()
     );
     let hour_s = START_S + 2 * DAY_S + 5 * HOUR_S;
-    let report = check(&mut rollups, (hour_s + 120, hour_s + 180), &sent);
+    let report = check(&mut rollups, hour_s + 120, hour_s + 180, &sent);
     assert_eq!((report.range.length_s(), report.step_s), (HOUR_S, HOUR_S));
     assert!(report.summary.stats.totals.count > 0);
 }
@@ -165,10 +165,10 @@ fn a_damaged_store_costs_only_its_history() {
         let mut rollups = dir.open(u64::MAX, now_s);
         rollups.add(now_s, one_statement());
         sent.push(now_s);
-        check(&mut rollups, (START_S, START_S + DAY_S), &sent);
+        check(&mut rollups, START_S, START_S + DAY_S, &sent);
         rollups.checkpoint();
         drop(rollups);
-        let last = check(&mut dir.open(u64::MAX, now_s), (now_s, now_s + 60), &sent);
+        let last = check(&mut dir.open(u64::MAX, now_s), now_s, now_s + 60, &sent);
         assert!(last.summary.stats.totals.count > 0);
         set_aside += dir
             .names()
@@ -185,7 +185,7 @@ fn a_second_process_leaves_the_directory_alone_and_uses_memory() {
     let _first = dir.open(u64::MAX, START_S);
     let mut second = dir.open(u64::MAX, START_S);
     let sent = fill(&mut second, 2);
-    let report = check(&mut second, (START_S + 600, START_S + 2 * DAY_S), &sent);
+    let report = check(&mut second, START_S + 600, START_S + 2 * DAY_S, &sent);
     assert!(report.storage_error.unwrap().contains("another proxy"));
     assert!(dir.names().is_empty());
 }
@@ -197,7 +197,7 @@ fn a_clock_that_is_set_back_loses_nothing() {
     let sent = [0, 7_200, 60, 120, 7_260, 9_000].map(|s| START_S + s);
     sent.iter()
         .for_each(|at_s| rollups.add(*at_s, one_statement()));
-    check(&mut rollups, (START_S, START_S + DAY_S), &sent);
+    check(&mut rollups, START_S, START_S + DAY_S, &sent);
 }
 
 /// An interval that takes over 200 KiB even when compressed.
@@ -224,7 +224,8 @@ fn a_deleted_directory_is_created_again() {
     drop(rollups);
     check(
         &mut dir.open(u64::MAX, START_S),
-        (START_S, START_S + 60),
+        START_S,
+        START_S + 60,
         &[START_S],
     );
 }
@@ -270,7 +271,7 @@ fn a_full_disk_costs_only_persistence() {
             },
         );
     }
-    let report = check(&mut rollups, (START_S, START_S + 3 * DAY_S), &sent);
+    let report = check(&mut rollups, START_S, START_S + 3 * DAY_S, &sent);
     assert!(report.storage_error.unwrap().contains("No space"));
     // Writing has resumed, and what was held in memory has been written.
     rollups.checkpoint();
@@ -278,7 +279,8 @@ fn a_full_disk_costs_only_persistence() {
     let mut rollups = dir.open(u64::MAX, START_S + 49 * HOUR_S);
     check(
         &mut rollups,
-        (START_S + 5 * HOUR_S, START_S + 3 * DAY_S),
+        START_S + 5 * HOUR_S,
+        START_S + 3 * DAY_S,
         &sent,
     );
 }

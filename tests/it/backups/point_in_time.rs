@@ -50,7 +50,8 @@ async fn audit(c: &mut Conn) -> BTreeSet<u64> {
 /// Restores onto new hosts, and returns the transfers of the new cluster once it has accepted another.
 async fn restore_at(
     cluster: &Deployment,
-    (location, time): (&str, &str),
+    location: &str,
+    time: &str,
     round: usize,
     mysql: Option<&Path>,
 ) -> BTreeSet<u64> {
@@ -187,7 +188,7 @@ pub async fn restore_repeatedly(restores: usize, mysql: Option<&Path>) {
         println!("restoring to {time}");
         restored.push((
             ms,
-            restore_at(&cluster, (location, &time), round, mysql).await,
+            restore_at(&cluster, location, &time, round, mysql).await,
         ));
     }
     assert_eq!(

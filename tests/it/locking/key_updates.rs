@@ -77,8 +77,10 @@ async fn outcome(c: &mut Conn, sql: &str) -> Result<(), (u16, String)> {
 /// Returns the outcome of `sql` when it waits for row 2 while `mover` runs `change` and commits.
 async fn race(
     bed: &mut Testbed,
-    (mover, change): (&mut Conn, &str),
-    (c, sql): (&mut Conn, &str),
+    mover: &mut Conn,
+    change: &str,
+    c: &mut Conn,
+    sql: &str,
 ) -> Result<(), (u16, String)> {
     run(mover, &["BEGIN", READS[0]]).await;
     let commit = async {
@@ -153,22 +155,19 @@ async fn check_key_updates(name: &str, mode: &'static str) {
         let mut c = session(port).await;
         prepare_undo(&bed, &mut c).await;
         for sql in writes.iter().chain(&READS) {
-            assert_moved(
-                race(&mut bed, (&mut mover, &change), (&mut c, sql)).await,
-                sql,
-            );
+            assert_moved(race(&mut bed, &mut mover, &change, &mut c, sql).await, sql);
         }
         // The whole transaction is rolled back, as error 1213 implies.
         run(&mut c, &["BEGIN", "INSERT INTO log VALUES (1, 1)"]).await;
         assert_moved(
-            race(&mut bed, (&mut mover, &change), (&mut c, UPDATE)).await,
+            race(&mut bed, &mut mover, &change, &mut c, UPDATE).await,
             UPDATE,
         );
         run(&mut c, &["COMMIT", REPEATABLE_READ]).await;
         let logged: Vec<u32> = c.query("SELECT id FROM log").await.unwrap();
         assert_eq!((values(&mut c).await, logged), (vec![1, 2], vec![]));
         for sql in READS {
-            match race(&mut bed, (&mut mover, &change), (&mut c, sql)).await {
+            match race(&mut bed, &mut mover, &change, &mut c, sql).await {
                 Err(error) if is_deadlock_with_gather(&error) => {}
                 got => assert_moved(got, sql),
             }
@@ -182,7 +181,7 @@ async fn check_key_updates(name: &str, mode: &'static str) {
     )
     .await;
     let other = format!("UPDATE q SET s = {}", bed.keys[1]);
-    race(&mut bed, (&mut mover, &other), (&mut c, UPDATE))
+    race(&mut bed, &mut mover, &other, &mut c, UPDATE)
         .await
         .unwrap();
     assert_eq!(values(&mut c).await, [1, 3]);

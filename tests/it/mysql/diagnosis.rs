@@ -27,7 +27,7 @@ async fn lock_waits_and_missing_indexes_are_named() {
     create_tables(&mut c).await;
     plant_lock_wait(&mut c, &mut connect_as(proxy.port, "sha2", PASSWORD).await).await;
     let sql = format!("SELECT id AS scanning {UNINDEXED} 7");
-    plant_query(&mut c, ("scanning", "missing index"), &sql).await;
+    plant_query(&mut c, "scanning", "missing index", &sql).await;
     // MySQL does not explain a running prepared statement.
     let sql = format!("SELECT id AS prepared {UNINDEXED} ?");
     plant(&mut c, "prepared", "missing index", async |c| {

@@ -71,7 +71,7 @@ pub async fn plant_lock_wait(c: &mut Conn, holder: &mut Conn) {
     .await;
 }
 
-pub async fn plant_query(c: &mut Conn, (part, cause): (&str, &str), sql: &str) {
+pub async fn plant_query(c: &mut Conn, part: &str, cause: &str, sql: &str) {
     plant(c, part, cause, async |c| c.query_drop(sql).await.unwrap()).await;
 }
 
@@ -125,11 +125,12 @@ async fn plant_all(c: &mut Conn, small_pool: u16) {
         "SELECT SLEEP(0.4 * (id = 2)) AS second_slow FROM pair".to_string(),
     ];
     for ([part, cause, _], sql) in PLANTED[1..].iter().zip(queries) {
-        plant_query(c, (part, cause), &sql).await;
+        plant_query(c, part, cause, &sql).await;
     }
     plant_query(
         c,
-        ("both_sleep", "unknown"),
+        "both_sleep",
+        "unknown",
         "SELECT SLEEP(0.2) AS both_sleep FROM pair",
     )
     .await;
@@ -150,7 +151,7 @@ async fn plant_all(c: &mut Conn, small_pool: u16) {
 /// Plants causes in statements that the servers report differently.
 async fn plant_variants(c: &mut Conn, cluster: &Cluster) {
     let sql = format!("SELECT id AS sorting {UNINDEXED} 7 ORDER BY id + k");
-    plant_query(c, ("sorting", "missing index"), &sql).await;
+    plant_query(c, "sorting", "missing index", &sql).await;
     let mut holder = connect(cluster.port).await;
     let mut indexes = 0..;
     plant(c, "CREATE INDEX", "lock wait", async |c| {

@@ -59,7 +59,7 @@ impl Sessions {
     }
 
     /// Compares a statement, and asserts an item of its plan.
-    async fn planned(&mut self, sql: &str, (item, expected): (&str, &str)) {
+    async fn planned(&mut self, sql: &str, item: &str, expected: &str) {
         self.same(sql, &[]).await;
         let plan = self.ours.query(format!("EXPLAIN SHARD {sql}")).await;
         let plan: Vec<(String, String)> = plan.unwrap();
@@ -74,7 +74,7 @@ impl Sessions {
         let keys = format!("SELECT DISTINCT CONCAT(at) FROM {table}");
         for key in self.theirs.query::<String, _>(keys).await.unwrap() {
             let sql = format!("SELECT * FROM {table} WHERE at = '{key}'");
-            self.planned(&sql, ("kind", "single shard")).await;
+            self.planned(&sql, "kind", "single shard").await;
         }
     }
 }
@@ -113,7 +113,7 @@ pub async fn check_fractional_seconds(both: &mut Sessions, other_mode: &str) {
         both.check_placement(table).await;
         let select = format!("SELECT * FROM {table} WHERE at");
         let january = format!("{select} BETWEEN '2026-01-01' AND '2026-01-31 23:59:59.999'");
-        both.planned(&january, ("shards", "s1")).await;
+        both.planned(&january, "shards", "s1").await;
         for at in ["2026-01-31 23:59:59.999", "2026-01-31 23:59:59.9999999"] {
             for op in ["<=", ">="] {
                 both.same(&format!("{select} {op} '{at}'"), &[]).await;
@@ -136,7 +136,7 @@ pub async fn check_ids(both: &mut Sessions, calls: &[&str]) {
     .await;
     for id in &ids {
         let select = "SELECT id FROM s WHERE";
-        both.planned(&format!("{select} id = '{id}'"), ("kind", "single shard"))
+        both.planned(&format!("{select} id = '{id}'"), "kind", "single shard")
             .await;
         both.same(&format!("{select} id = ?"), &[id.into()]).await;
         both.same(&format!("{select} id IN (?, ?)"), &[id.into(), id.into()])
@@ -157,7 +157,8 @@ pub async fn check_ids(both: &mut Sessions, calls: &[&str]) {
             let literal = call.replace('?', &format!("'{uuid}'"));
             both.planned(
                 &format!("INSERT INTO b VALUES ({literal})"),
-                ("kind", "insert"),
+                "kind",
+                "insert",
             )
             .await;
             both.same(
@@ -166,11 +167,8 @@ pub async fn check_ids(both: &mut Sessions, calls: &[&str]) {
             )
             .await;
             let select = "SELECT id FROM b WHERE";
-            both.planned(
-                &format!("{select} id = {literal}"),
-                ("kind", "single shard"),
-            )
-            .await;
+            both.planned(&format!("{select} id = {literal}"), "kind", "single shard")
+                .await;
             let params = [1.into(), other.into()];
             both.same(&format!("{select} ? AND id = {call}"), &params)
                 .await;
@@ -240,9 +238,9 @@ pub async fn check_timestamps(both: &mut Sessions, zones: &[&str]) {
             }
         }
         let summer = "SELECT id FROM e WHERE at BETWEEN '2026-06-01' AND '2026-07-01'";
-        both.planned(summer, ("shards", "s2")).await;
+        both.planned(summer, "shards", "s2").await;
         let insert = format!("INSERT INTO e VALUES ({id} + 4, '2026-06-01 12:00:00', 0)");
-        both.planned(&insert, ("rows on s2", "1")).await;
+        both.planned(&insert, "rows on s2", "1").await;
     }
     both.check_placement("e").await;
 }
@@ -274,7 +272,7 @@ async fn times_relative_to_now_prune_ranges() {
     ))
     .await;
     let old = "SELECT * FROM e WHERE at < NOW() - INTERVAL 100 YEAR";
-    both.planned(old, ("shards", "s1")).await;
+    both.planned(old, "shards", "s1").await;
     // 2026-02-08 00:00:00 UTC.
     both.run("SET timestamp = 1770508800").await;
     for zone in ["-12:00", "+13:00"] {
@@ -292,7 +290,7 @@ async fn times_relative_to_now_prune_ranges() {
         }
         let recent = "SELECT * FROM e WHERE at BETWEEN NOW() - INTERVAL 3 DAY \
             AND CURDATE() + INTERVAL 1 MONTH";
-        both.planned(recent, ("shards", "s2")).await;
+        both.planned(recent, "shards", "s2").await;
     }
 }
 

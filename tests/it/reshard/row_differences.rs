@@ -23,7 +23,7 @@ fn start_job(cluster: &Cluster, table: &str) -> String {
 }
 
 /// Sends a `cutover` or `rollback` command and asserts that the attempt is aborted with the error `why`.
-fn assert_aborted(cluster: &Cluster, (command, job): (&str, &str), why: &str) {
+fn assert_aborted(cluster: &Cluster, command: &str, job: &str, why: &str) {
     ctl_ok(cluster, &["reshard", command, job]);
     wait(cluster, why, |jobs| {
         let has_cut_over =
@@ -51,7 +51,8 @@ async fn value_altered_by_catch_up_blocks_cutover_and_rollback() {
     let job = start_job(&cluster, "m.t");
     assert_aborted(
         &cluster,
-        ("cutover", &job),
+        "cutover",
+        &job,
         "(`id` = 1); the shadow table recomputes `d` in UTC",
     );
     let late = [
@@ -59,7 +60,7 @@ async fn value_altered_by_catch_up_blocks_cutover_and_rollback() {
         "DELETE FROM t WHERE id = 1",
     ];
     run(&mut c, &late).await;
-    assert_aborted(&cluster, ("cutover", &job), "differ in the row (`id` = 2)");
+    assert_aborted(&cluster, "cutover", &job, "differ in the row (`id` = 2)");
     run(&mut c, &["UPDATE t SET w = 'a'"]).await;
     wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
 
@@ -80,7 +81,7 @@ async fn value_altered_by_catch_up_blocks_cutover_and_rollback() {
         "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
     let binlog_reader: u64 = s2.query_first(binlog_reader).await.unwrap().unwrap();
     run(&mut s2, &[&format!("KILL {binlog_reader}")]).await;
-    assert_aborted(&cluster, ("rollback", &job), "differ in the row (`id` = 3)");
+    assert_aborted(&cluster, "rollback", &job, "differ in the row (`id` = 3)");
     cluster.stop();
 }
 
@@ -103,7 +104,7 @@ async fn duplicate_ids_written_after_verification_block_cutover() {
             let insert = format!("INSERT INTO {table} VALUES (1, {k})");
             run(&mut connect(server.port).await, &[&insert]).await;
         }
-        assert_aborted(&cluster, ("cutover", &job), "differ in the row");
+        assert_aborted(&cluster, "cutover", &job, "differ in the row");
         finish(&cluster);
     }
     cluster.stop();

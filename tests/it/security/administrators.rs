@@ -55,7 +55,7 @@ impl AdminPortBed {
     }
 
     /// Runs shardctl as `name`, and asserts its exit code and a part of its output.
-    fn by(&self, name: &str, args: &[&str], (expected, part): (i32, &str)) {
+    fn by(&self, name: &str, args: &[&str], expected: i32, part: &str) {
         let login = ["--user", name, "--password-file", &self.password];
         let (code, text) = ctl_at(self.proxy.admin, &[&login, args].concat());
         assert!(
@@ -119,13 +119,13 @@ impl AdminPortBed {
 #[tokio::test]
 async fn shardctl_acts_as_the_authenticated_person() {
     let bed = AdminPortBed::with("people", &[("ann", "admin"), ("bob", "viewer")]);
-    bed.by("bob", &["admin", "list"], (0, "ann"));
-    bed.by("bob", &SETTING, (1, "requires the role admin"));
+    bed.by("bob", &["admin", "list"], 0, "ann");
+    bed.by("bob", &SETTING, 1, "requires the role admin");
     let promote = ["admin", "set", "bob", "--role", "admin"];
-    bed.by("bob", &promote, (1, "requires the role admin"));
-    bed.by("nobody", &["shard", "list"], (1, "password is wrong"));
+    bed.by("bob", &promote, 1, "requires the role admin");
+    bed.by("nobody", &["shard", "list"], 1, "password is wrong");
     bed.assert_audited("admin_login_refused", "nobody").await;
-    bed.by("ann", &SETTING, (0, ""));
+    bed.by("ann", &SETTING, 0, "");
     assert_eq!(bed.last_change_by(), "administrator ann");
 
     // The name that a client gives for itself never stands alone.
@@ -153,7 +153,7 @@ async fn shardctl_acts_as_the_authenticated_person() {
 
     let short = secret_file(&bed.dir, "short", "secret");
     let change = ["admin", "password", "bob", "--password-file", &short];
-    bed.by("bob", &change, (1, "at least 12 characters"));
+    bed.by("bob", &change, 1, "at least 12 characters");
     // The API cannot be given a short password either, nor its hash.
     let hash_of_x = "f8d59b2b78d9a4bd652514abcb74d3148b1ce24f400927b08cff47ca7e86e79f";
     let verifier = format!("pbkdf2-sha256$100000${}${hash_of_x}", "0".repeat(32));
@@ -167,9 +167,9 @@ async fn shardctl_acts_as_the_authenticated_person() {
     let response = add(r#""password": "x""#);
     assert!(response.contains("at least 12 characters"), "{response}");
     let change = |name| ["admin", "password", name, "--generate"];
-    bed.by("bob", &change("ann"), (1, "requires the role admin"));
-    bed.by("bob", &change("bob"), (0, "Generated password"));
-    bed.by("bob", &["shard", "list"], (1, "password is wrong"));
+    bed.by("bob", &change("ann"), 1, "requires the role admin");
+    bed.by("bob", &change("bob"), 0, "Generated password");
+    bed.by("bob", &["shard", "list"], 1, "password is wrong");
 }
 
 #[tokio::test]

@@ -215,11 +215,11 @@ impl CutCoordinator {
         round: &Rc<Round>,
     ) -> Result<BTreeSet<Gid>, CutError> {
         let mut open = open_branches(conns).await?;
-        remove_confirmed((&self.conns, conns), catalog, &mut open.provisional, true).await;
+        remove_confirmed(&self.conns, conns, catalog, &mut open.provisional, true).await;
         self.stop_joining(scope, round);
         round.phase.send_replace(Phase::Held);
         round.readers.closed().await;
-        remove_confirmed((&self.conns, conns), catalog, &mut open.prepared, false).await;
+        remove_confirmed(&self.conns, conns, catalog, &mut open.prepared, false).await;
         Ok(&open.prepared | &open.provisional)
     }
 }

@@ -41,7 +41,8 @@ pub(super) async fn open_branches(conns: &mut ShardConns) -> Result<OpenBranches
 /// Removes the transactions from `gids` of which the coordinator confirms that they have committed, or with
 /// `committed` false, that they have not. Those of an unavailable coordinator remain.
 pub(super) async fn remove_confirmed(
-    (idle, conns): (&IdleConns, &mut ShardConns),
+    idle: &IdleConns,
+    conns: &mut ShardConns,
     catalog: &Catalog,
     gids: &mut BTreeSet<Gid>,
     committed: bool,

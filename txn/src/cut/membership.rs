@@ -316,7 +316,7 @@ impl ProxyMembership {
         let began = Instant::now();
         let fencing = managers
             .iter()
-            .map(|(_, manager)| self.fence_on(manager, catalog, (registered, &stale)));
+            .map(|(_, manager)| self.fence_on(manager, catalog, registered, &stale));
         try_join_all(fencing).await?;
         let mut fenced = self.fenced();
         fenced.retain(|shard, _| catalog.shards.contains_key(shard));
@@ -332,7 +332,8 @@ impl ProxyMembership {
         &self,
         manager: &Login,
         catalog: &Catalog,
-        (registered, stale): (&Incarnations, &Option<String>),
+        registered: &Incarnations,
+        stale: &Option<String>,
     ) -> Result<(), CutError> {
         let mut conn = ManagementConn::connect(manager).await?;
         let owners = conn

@@ -78,7 +78,8 @@ impl CascadeGraph {
     pub(super) fn leads_on<'l>(
         &'l self,
         event: RowEvent<'_>,
-        (child, key): (&'l TableName, &'l ForeignKey),
+        child: &'l TableName,
+        key: &'l ForeignKey,
     ) -> Option<Reached<'l>> {
         let first = (child, event.by(key)?);
         let mut found = vec![first];
@@ -100,7 +101,7 @@ impl CascadeGraph {
     pub(super) fn has_cascades(&self) -> bool {
         self.keys().any(|(child, key)| {
             let mut events = [RowEvent::Deleted, RowEvent::Changed(&key.referred)].into_iter();
-            events.any(|event| self.leads_on(event, (child, key)).is_some())
+            events.any(|event| self.leads_on(event, child, key).is_some())
         })
     }
 

@@ -93,7 +93,7 @@ impl<'l> Walk<'l> {
             return Ok(paths);
         }
         for (child, key) in lineage.keys_to((self.from, RowEvent::Deleted)) {
-            let reached = lineage.leads_on(RowEvent::Changed(&key.referred), (child, key));
+            let reached = lineage.leads_on(RowEvent::Changed(&key.referred), child, key);
             let definition = lineage.definitions.get(self.from);
             let referred = definition.and_then(|d| LockedKey::of(d, &key.referred));
             if let Some((reached, referred)) = reached.zip(referred) {
@@ -110,7 +110,7 @@ impl<'l> Walk<'l> {
     fn onward(&self, from: Reached<'l>) -> BTreeMap<Reached<'l>, Vec<&'l ForeignKey>> {
         let mut onward: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (child, key) in self.lineage.keys_to(from) {
-            if let Some(reached) = self.lineage.leads_on(from.1, (child, key)) {
+            if let Some(reached) = self.lineage.leads_on(from.1, child, key) {
                 onward.entry(reached).or_default().push(key);
             }
         }

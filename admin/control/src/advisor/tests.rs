@@ -90,7 +90,7 @@ fn advice_for(
         count: *count,
     };
     let digests = digests.iter().map(recorded).collect();
-    let workload = Workload::of((&catalog, Flavor::default()), "d", digests);
+    let workload = Workload::of(&catalog, Flavor::default(), "d", digests);
     let graph = SchemaGraph::of(&sized);
     let choices = chooser::choose(&catalog, &graph, &workload);
     let mut later = catalog.clone();

@@ -66,7 +66,8 @@ pub(super) struct Workload {
 impl Workload {
     /// Selects the digests that use the tables of `database`.
     pub(super) fn of(
-        (catalog, flavor): (&Catalog, Flavor),
+        catalog: &Catalog,
+        flavor: Flavor,
         database: &str,
         mut digests: Vec<RecordedDigest>,
     ) -> Workload {

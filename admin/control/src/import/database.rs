@@ -152,7 +152,7 @@ fn take_ready_view(
     let at = views.iter().position(|(name, query)| {
         let others = views.iter().filter(|(other, _)| other != name);
         let missing = Vec::from_iter(others.map(|(other, _)| other.table.as_str()));
-        is_self_contained((&catalog, cluster.flavor()), (name, shard), query, &missing)
+        is_self_contained(&catalog, cluster.flavor(), name, shard, query, &missing)
     })?;
     Some(views.remove(at).0)
 }

@@ -261,7 +261,8 @@ fn statements<'a>(
 
 /// Adds the imports to `plan`, and notes the outcome for each account.
 fn add_to_plan(
-    (plan, session): (&mut AccountPlan, &AccountSession<'_>),
+    plan: &mut AccountPlan,
+    session: &AccountSession<'_>,
     mut imports: Vec<AccountImport<'_>>,
     (database, dry_run): (&str, bool),
     notes: &mut Vec<String>,
@@ -325,7 +326,8 @@ pub(super) async fn import(
         };
         let mut plan = AccountPlan::new(&cluster.catalog());
         add_to_plan(
-            (&mut plan, &session),
+            &mut plan,
+            &session,
             imports,
             (database, who.is_none()),
             notes,

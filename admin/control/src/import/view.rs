@@ -10,8 +10,10 @@ use sql::{Flavor, LexMode, Lexed};
 /// among the `missing` ones. Its definer then gives nobody a privilege. Other views need the checks of CREATE
 /// VIEW.
 pub(super) fn is_self_contained(
-    (catalog, flavor): (&Catalog, Flavor),
-    (view, shard): (&TableName, ShardId),
+    catalog: &Catalog,
+    flavor: Flavor,
+    view: &TableName,
+    shard: ShardId,
     query: &str,
     missing: &[&str],
 ) -> bool {
@@ -24,7 +26,7 @@ pub(super) fn is_self_contained(
     let needs_session =
         flags.named_locks || flags.last_insert_id || flags.session_values || flags.locking;
     let functions =
-        router::analyze::stored_function::called((text, tokens), Some(&view.database), flavor);
+        router::analyze::stored_function::called(text, tokens, Some(&view.database), flavor);
     let is_outside = |name: String| {
         missing.contains(&&*name)
             || name != view.database && router::analyze::scope::is_system_schema(&name)

@@ -55,7 +55,8 @@ pub(super) enum Admission {
 
 /// Decides from a server's data how it joins `shard`, or why it cannot.
 pub(super) fn admission(
-    (catalog, shard): (&Catalog, &Shard),
+    catalog: &Catalog,
+    shard: &Shard,
     new: &ServerFacts,
     primary: &ServerFacts,
 ) -> Result<Admission, String> {
@@ -382,7 +383,7 @@ mod tests {
             ..server("2", "")
         };
         let admit =
-            |new: ServerFacts| admission((&catalog, &shard), &new, &with_data(Some(1), "0-1-9"));
+            |new: ServerFacts| admission(&catalog, &shard, &new, &with_data(Some(1), "0-1-9"));
         assert_eq!(admit(server("2", "")), Ok(Admission::Provision));
         assert_eq!(admit(with_data(Some(1), "0-1-5")), Ok(Admission::Adopt));
         let mut foreign = with_data(Some(1), "0-1-5");

@@ -10,7 +10,7 @@ pub(crate) fn list(cluster: &Cluster) -> Vec<InstanceView> {
     let mut views = Vec::new();
     for shard in catalog.shards.values() {
         let instances = shard.instances().iter();
-        views.extend(instances.map(|i| view(cluster, &catalog, (shard, i))));
+        views.extend(instances.map(|i| view(cluster, &catalog, shard, i)));
     }
     views
 }
@@ -42,14 +42,10 @@ pub(crate) async fn list_with_progress(cluster: &Cluster) -> Vec<InstanceView> {
     views
 }
 
-fn view(
-    cluster: &Cluster,
-    catalog: &Catalog,
-    (shard, instance): (&Shard, &Instance),
-) -> InstanceView {
+fn view(cluster: &Cluster, catalog: &Catalog, shard: &Shard, instance: &Instance) -> InstanceView {
     let seen = cluster
         .topology
-        .summary((catalog, &cluster.shards), shard, instance);
+        .summary(catalog, &cluster.shards, shard, instance);
     let (errant, provisioning) = match &instance.state {
         InstanceState::Quarantined { errant } => (Some(errant.clone()), None),
         InstanceState::Provisioning { job, .. } => {

@@ -150,7 +150,7 @@ async fn check_owner(
     known: Option<&Shard>,
 ) -> Result<Option<String>, ShardError> {
     let finding = match known {
-        Some(known) => ownership::inspect_identity("", login, (catalog, known.id)).await?,
+        Some(known) => ownership::inspect_identity("", login, catalog, known.id).await?,
         None => ownership::inspect("", login, catalog).await?,
     };
     Ok(finding.map(|f| format!("{}: {}", f.text, f.advice)))

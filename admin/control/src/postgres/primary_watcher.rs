@@ -69,7 +69,7 @@ async fn observe(
         let login = Logins::of(cluster)
             .for_check(&shard.name, &primary, &servers.database)
             .ok()?;
-        let is_other_data = ownership::inspect_identity("", &login, (catalog, shard.id))
+        let is_other_data = ownership::inspect_identity("", &login, catalog, shard.id)
             .await
             .ok()?
             .is_some();

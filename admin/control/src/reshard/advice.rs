@@ -45,7 +45,7 @@ pub fn advise(catalog: &Catalog, loads: &PartitionLoads, sizes: &TableSizes) -> 
     let groups = groups(catalog, None).unwrap_or_default();
     let mut all: Vec<_> = groups
         .values()
-        .map(|t| with_sizes(advise_group(catalog, t, loads), (catalog, t), sizes))
+        .map(|t| with_sizes(advise_group(catalog, t, loads), catalog, t, sizes))
         .collect();
     all.sort_by_key(|a| std::cmp::Reverse(skew_percent(a.shards.iter().map(|s| s.statements))));
     all
@@ -53,7 +53,8 @@ pub fn advise(catalog: &Catalog, loads: &PartitionLoads, sizes: &TableSizes) -> 
 
 fn with_sizes(
     mut advice: ReshardAdvice,
-    (catalog, tables): (&Catalog, &[Arc<Table>]),
+    catalog: &Catalog,
+    tables: &[Arc<Table>],
     sizes: &TableSizes,
 ) -> ReshardAdvice {
     for share in &mut advice.shards {

@@ -41,7 +41,7 @@ impl CrossEngineTables {
         };
         for (table, external) in &tables {
             if let Some(external) = external {
-                out.check_export((table, *external), &tables, choices.to_external)?;
+                out.check_export(table, *external, &tables, choices.to_external)?;
             }
             let from = catalog.shards_defining(&table.placement);
             let to = external.or_else(|| catalog.default_shard(Some(&table.name.database)));
@@ -70,7 +70,8 @@ impl CrossEngineTables {
     /// Validates a table that moves to an external server.
     fn check_export(
         &mut self,
-        (table, external): (&Table, ShardId),
+        table: &Table,
+        external: ShardId,
         all: &[(Arc<Table>, Option<ShardId>)],
         is_confirmed: bool,
     ) -> Result<(), String> {

@@ -23,7 +23,8 @@ const NAMES_MAX: usize = 10;
 /// Plans or starts what the rules file `text` says about `database`.
 pub(crate) async fn start(
     cluster: &Cluster,
-    (database, text): (&str, &str),
+    database: &str,
+    text: &str,
     mut request: ReshardParams,
 ) -> Result<(ChangeResult, Vec<String>), MetaError> {
     let catalog = cluster.catalog();
@@ -68,7 +69,7 @@ pub(crate) async fn evaluate(
         let tables = name_list(changed.map(|one| &one.name.table));
         job.text = format!("rules file for {}: {tables}", file.database);
     }
-    let notes = notes((catalog, &later), file, &plan);
+    let notes = notes(catalog, &later, file, &plan);
     plan.notes.splice(..0, notes);
     plan.obstacles.splice(..0, obstacles);
     Ok(ReshardPlan {
@@ -165,11 +166,7 @@ fn conflicts(later: &Catalog, file: &RulesFile) -> Vec<String> {
 }
 
 /// Describes the tables that the job leaves alone.
-fn notes(
-    (catalog, later): (&Catalog, &Catalog),
-    file: &RulesFile,
-    plan: &ReshardPlan,
-) -> Vec<String> {
+fn notes(catalog: &Catalog, later: &Catalog, file: &RulesFile, plan: &ReshardPlan) -> Vec<String> {
     let database = &file.database;
     let moves = plan.jobs.iter().flat_map(|job| &job.tables);
     let changed = Vec::from_iter(moves.filter(|one| one.changes_rule()).map(|one| &one.name));

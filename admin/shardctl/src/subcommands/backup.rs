@@ -78,12 +78,12 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             from,
             force,
             options,
-        } => delete(client, (backup, from), *force, options).await,
+        } => delete(client, backup, from, *force, options).await,
         Verb::Extract {
             backup,
             shard,
             from,
-        } => extract(client.format, (backup, shard), from).await,
+        } => extract(client.format, backup, shard, from).await,
     }
 }
 
@@ -233,7 +233,8 @@ async fn schedule(client: &Client, args: &ScheduleArgs) -> CliResult {
 
 async fn delete(
     client: &Client,
-    (name, from): (&str, &RepositoryArgs),
+    name: &str,
+    from: &RepositoryArgs,
     force: bool,
     options: &ChangeOptions,
 ) -> CliResult {
@@ -263,11 +264,7 @@ async fn delete(
     done(client, &format!("Deleted {name}."))
 }
 
-async fn extract(
-    format: Format,
-    (backup, shard): (&str, &str),
-    from: &RepositoryArgs,
-) -> CliResult {
+async fn extract(format: Format, backup: &str, shard: &str, from: &RepositoryArgs) -> CliResult {
     let Some(repository) = open(from).await? else {
         return Err("pass the backup's location with --from".to_string().into());
     };

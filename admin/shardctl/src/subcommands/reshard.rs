@@ -428,7 +428,7 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
         let jobs = job.map_or_else(|| all.iter().map(|r| r.job).collect(), |job| vec![job]);
         let is_cancelled = |r: &&ReshardView| matches!(r.goal, Goal::RolledBack | Goal::Finished);
         let cancelled: Vec<u64> = all.iter().filter(is_cancelled).map(|r| r.job).collect();
-        return progress::watch_with_cancelled(client, (&jobs, &cancelled), progress::Until::Goal)
+        return progress::watch_with_cancelled(client, &jobs, &cancelled, progress::Until::Goal)
             .await;
     }
     if client.format == Format::Json {

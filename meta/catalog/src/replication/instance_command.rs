@@ -129,7 +129,7 @@ impl Catalog {
                 zone,
                 provision,
                 ..
-            } => self.add_replica(&mut shard, (host, *port), zone, *provision)?,
+            } => self.add_replica(&mut shard, host, *port, zone, *provision)?,
             InstanceCommand::Remove { force, .. } => {
                 shard.check_dispensable(instance, *force)?;
                 if shard.is_managed() {
@@ -173,7 +173,8 @@ impl Catalog {
     fn add_replica(
         &mut self,
         shard: &mut Shard,
-        (host, port): (&str, u16),
+        host: &str,
+        port: u16,
         zone: &str,
         provision: bool,
     ) -> Result<(), Rejected> {

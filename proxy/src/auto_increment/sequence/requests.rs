@@ -43,7 +43,7 @@ impl Sequence {
         !self.queue.is_empty() || is_before(now, self.own.degraded_until)
     }
 
-    fn wanted_block(&self, (count, remaining): (u64, u64), now: Instant) -> u64 {
+    fn wanted_block(&self, count: u64, remaining: u64, now: Instant) -> u64 {
         let needed = count.max(u64::from(!self.queue.is_empty()));
         if self.own.block.last_len() >= needed.max(self.low_water()) {
             return 0;
@@ -68,7 +68,7 @@ impl Sequence {
         size.max(needed).max(1)
     }
 
-    fn wanted_reserve(&self, (count, remaining): (u64, u64), now: Instant) -> u64 {
+    fn wanted_reserve(&self, count: u64, remaining: u64, now: Instant) -> u64 {
         let size = (self.generated / RESERVE_RATIO).clamp(BLOCK_MIN, BLOCK_MAX);
         let size = size.min(remaining / RESERVE_SHARE);
         if is_before(now, self.own.degraded_until) && self.own.reserve.last_len() < count {
@@ -90,8 +90,8 @@ impl Sequence {
         }
         let (count, at_least) = self.demand();
         let remaining = self.spec.max.saturating_sub(own.leased.next.max(at_least));
-        let block = self.wanted_block((count, remaining), now);
-        let reserve = self.wanted_reserve((count, remaining), now);
+        let block = self.wanted_block(count, remaining, now);
+        let reserve = self.wanted_reserve(count, remaining, now);
         let (is_due, unreachable) = match own.role {
             Role::Unknown => (self.is_busy(now), None),
             Role::Holder { .. } => (block > 0, None),

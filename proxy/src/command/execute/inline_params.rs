@@ -35,7 +35,8 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_
     let refusal = |place| PrepareError::ParameterInQuery { place };
     Box::pin(parameter_conversion::fit(
         s,
-        (run.text, &mut values),
+        run.text,
+        &mut values,
         run,
         refusal,
     ))

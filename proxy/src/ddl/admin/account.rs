@@ -47,7 +47,7 @@ async fn set_role(s: &mut Session, choice: &RoleChoice) -> Result<(), ExecError>
     let user = catalog
         .user(&account)
         .filter(|_| s.client.user.is_catalog_user());
-    let roles = chosen_roles((&account, user), choice, s.worker.flavor.get().mariadb)?;
+    let roles = chosen_roles(&account, user, choice, s.worker.flavor.get().mariadb)?;
     s.client.access.set_roles(roles);
     s.client.account_epoch = None;
     s.client.refresh_account(&s.worker).await;

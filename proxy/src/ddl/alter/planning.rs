@@ -189,7 +189,7 @@ impl DdlExecutor<'_> {
         if plan.method == AlterMethod::Rebuild || request.changes_key {
             match self.plan_online_rebuild(request, &probed).await? {
                 Ok(job) => return Ok(AlterPlan::Rebuild(Box::new((job, lock)))),
-                Err(why) => plan = fall_back(request, facts, (plan, why))?,
+                Err(why) => plan = fall_back(request, facts, plan, why)?,
             }
         }
         lock.release().await;
@@ -305,7 +305,7 @@ impl DdlExecutor<'_> {
             // SQL from the client runs only with the user's own privileges.
             let mut user = self.connect_for_ddl(&self.ddl_login(shard)?).await?;
             let statement = (request.run.text, request.clauses);
-            probe((&mut user, &mut manager), request.table, statement).await
+            probe(&mut user, &mut manager, request.table, statement).await
         };
         let outcome = self.cancellable(trial).await;
         if outcome.is_err() {
@@ -340,7 +340,7 @@ fn without_defaults(definition: &TableDefinition) -> TableDefinition {
 fn can_fail(request: AlterRequest<'_>, probed: &ProbedAlter) -> bool {
     let columns = request.retained_columns();
     let names = columns.iter().map(|(old, new)| (old, new));
-    let change = DefinitionChange::new((&request.table.definition, &probed.definition), names);
+    let change = DefinitionChange::new(&request.table.definition, &probed.definition, names);
     request.clauses.has_check || change.can_fail()
 }
 
@@ -348,7 +348,8 @@ fn can_fail(request: AlterRequest<'_>, probed: &ProbedAlter) -> bool {
 fn fall_back(
     request: AlterRequest<'_>,
     facts: AlterFacts,
-    (plan, why): (ShardPlan, String),
+    plan: ShardPlan,
+    why: String,
 ) -> Result<ShardPlan, DdlError> {
     let table = request.table.name.to_string();
     let lock = request.clauses.lock;

@@ -231,7 +231,8 @@ impl DdlExecutor<'_> {
         let record = state.job_history.iter().rev().find(|r| r.job == id);
         match record.map(|r| (r.ended, &r.error_code, &r.error)) {
             Some((_, Some((code, sqlstate)), message)) => Err(ExecError::Server(packet_of(
-                (*code, sqlstate),
+                *code,
+                sqlstate,
                 message.clone(),
             ))),
             Some((Some((_, JobOutcome::Completed)), ..)) => Ok(()),

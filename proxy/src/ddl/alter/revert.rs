@@ -80,7 +80,7 @@ impl DdlExecutor<'_> {
         let Some(reverts) = self.plan_reverts(job, name, before).await else {
             return Ok(None);
         };
-        let failure = self.run_reverts(job, (name, before), reverts).await?;
+        let failure = self.run_reverts(job, name, before, reverts).await?;
         Ok(Some(failure.unwrap_or(refusal.into())))
     }
 
@@ -108,7 +108,8 @@ impl DdlExecutor<'_> {
     pub(crate) async fn run_reverts(
         &mut self,
         job: &mut ActiveJob,
-        (name, before): (&TableName, &[(ShardId, String)]),
+        name: &TableName,
+        before: &[(ShardId, String)],
         reverts: Vec<(usize, String)>,
     ) -> Result<Option<ExecError>, ExecError> {
         for (i, clauses) in reverts {

@@ -17,7 +17,8 @@ use tokio::time::timeout;
 /// Closes the rollback window if it has blocked the statement, and requests a retry.
 pub(crate) async fn close_if_blocking(
     s: &mut Session,
-    (ddl, run): (&Ddl, Run<'_>),
+    ddl: &Ddl,
+    run: Run<'_>,
     done: &ExecResult,
 ) -> Result<(), ExecError> {
     let Err(ExecError::Error(error)) = done else {

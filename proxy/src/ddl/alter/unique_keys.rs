@@ -73,7 +73,8 @@ impl DdlExecutor<'_> {
     pub(super) async fn finish_alter(
         &mut self,
         job: &mut ActiveJob,
-        (old, before): (&Table, &[(ShardId, String)]),
+        old: &Table,
+        before: &[(ShardId, String)],
         change: Alteration<'_>,
     ) -> Result<(), ExecError> {
         let renamed = change.with_new_names(old);
@@ -109,10 +110,10 @@ impl DdlExecutor<'_> {
             .global_indexes
             .clone_from(&new.options.global_indexes);
         let restored = self.worker.catalog().without_outdated_options(restored);
-        self.publish(job, &DdlPhase::Applying, (&restored, &[]))
+        self.publish(job, &DdlPhase::Applying, &restored, &[])
             .await?;
         self.disable_undo_logs(job).await?;
-        let partial = self.run_reverts(job, (&old.name, before), reverts).await?;
+        let partial = self.run_reverts(job, &old.name, before, reverts).await?;
         Err(partial.unwrap_or(failure.error))
     }
 }

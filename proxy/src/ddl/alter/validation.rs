@@ -71,7 +71,7 @@ impl DdlExecutor<'_> {
         let queries = join_all(shards.into_iter().map(|shard| async move {
             let mut conn = self.connect_privileged(shard).await?;
             let zero_is_value = self.client.settings.zero_is_value;
-            conn.has_rows_without_id((&table.name, column), zero_is_value)
+            conn.has_rows_without_id(&table.name, column, zero_is_value)
                 .await
         }));
         for found in self.cancellable(queries).await? {
@@ -153,8 +153,7 @@ impl DdlExecutor<'_> {
                 _ => None,
             })
             .collect();
-        let validate =
-            |shard: &ShardId| self.fails_validation(*shard, table, (&keys, actions), run);
+        let validate = |shard: &ShardId| self.fails_validation(*shard, table, &keys, actions, run);
         // All are awaited, because an abandoned copy would keep its metadata lock on the table.
         let validations = join_all(shards.iter().map(validate));
         let results = self.cancellable(validations).await;
@@ -181,7 +180,8 @@ impl DdlExecutor<'_> {
         &self,
         shard: ShardId,
         table: &Table,
-        (keys, actions): (&[&ForeignKeyClause], &[AlterAction]),
+        keys: &[&ForeignKeyClause],
+        actions: &[AlterAction],
         run: Run<'_>,
     ) -> Result<bool, ShardError> {
         let checked = self.client.settings.all.get("foreign_key_checks");
@@ -191,8 +191,7 @@ impl DdlExecutor<'_> {
                 let database = key.table.database.as_deref();
                 let database = database.unwrap_or(&table.name.database);
                 let parent = TableName::new(database, key.table.name.clone());
-                let orphans =
-                    conn.has_orphans((&table.name, &key.columns), (&parent, &key.referred));
+                let orphans = conn.has_orphans(&table.name, &key.columns, &parent, &key.referred);
                 if orphans.await? {
                     return Ok(true);
                 }

@@ -75,7 +75,7 @@ impl DdlExecutor<'_> {
             let created = self
                 .create_index_tables(job, table, IndexState::Building)
                 .await?;
-            self.publish(job, phase, (&*table, &created)).await?;
+            self.publish(job, phase, &*table, &created).await?;
             self.worker.restore_undo_logs(&before, &job.objects).await;
             self.stop_buffering(job).await?;
             self.fill_indexes(job, &table.name).await
@@ -180,7 +180,7 @@ impl DdlExecutor<'_> {
         // Its index table is dropped once the job has ended, so no writer may be using it by then.
         if loses_index && !self.is_under_locks() {
             let added_keys = Vec::new();
-            self.publish(job, &DdlPhase::Indexing { added_keys }, (table, &[]))
+            self.publish(job, &DdlPhase::Indexing { added_keys }, table, &[])
                 .await?;
         }
         self.finish_job(job, Effect::put_indexed_table(table, &[]))
@@ -208,7 +208,7 @@ impl DdlExecutor<'_> {
         let DdlPhase::DroppingKeys { keys, why } = phase.clone() else {
             return self.finish_indexed(job, &table).await;
         };
-        self.publish(job, &phase, (&table, &[])).await?;
+        self.publish(job, &phase, &table, &[]).await?;
         self.abandon_job(job).await?;
         let table = table.name.to_string();
         let keys = keys.join(", ");
@@ -231,7 +231,7 @@ impl DdlExecutor<'_> {
             .worker
             .catalog()
             .without_outdated_options(table.clone());
-        self.publish(job, phase, (&*table, &[])).await?;
+        self.publish(job, phase, &*table, &[]).await?;
         self.disable_undo_logs(job).await?;
         for (shard, _) in &job.shards {
             let dropped = self.drop_keys_on(*shard, &table.name, keys);
@@ -279,7 +279,7 @@ impl DdlExecutor<'_> {
         };
         let shards = ddl.shards.clone();
         let objects = job.objects.clone();
-        let active = ActiveJob::new((job.id, job.owner), shards, objects, DdlLock::default());
+        let active = ActiveJob::new(job.id, job.owner, shards, objects, DdlLock::default());
         if force {
             self.discard_index_tables(&active).await;
         }

@@ -69,7 +69,8 @@ impl DdlExecutor<'_> {
         &mut self,
         job: &ActiveJob,
         phase: &DdlPhase,
-        (table, index_tables): (&Table, &[Table]),
+        table: &Table,
+        index_tables: &[Table],
     ) -> Result<(), ExecError> {
         let effect = Effect::put_indexed_table(table, index_tables);
         Box::pin(self.refresh_views(job, &effect)).await?;
@@ -98,7 +99,7 @@ impl DdlExecutor<'_> {
             return Ok(());
         };
         let table = table.without_indexes(&is_outdated);
-        let published = self.publish(job, &DdlPhase::Applying, (&table, &[])).await;
+        let published = self.publish(job, &DdlPhase::Applying, &table, &[]).await;
         if published.is_err() && !job.may_have_begun() {
             self.abandon_unless_begun(job).await?;
         }

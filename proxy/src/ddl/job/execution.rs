@@ -44,7 +44,7 @@ impl DdlExecutor<'_> {
         objects: Vec<TableName>,
         shards: &[ShardId],
     ) -> Result<ActiveJob, ExecError> {
-        self.start_staged_job(statement, (objects, shards), None)
+        self.start_staged_job(statement, objects, shards, None)
             .await
     }
 
@@ -52,7 +52,8 @@ impl DdlExecutor<'_> {
     pub(crate) async fn start_staged_job(
         &mut self,
         statement: &str,
-        (objects, shards): (Vec<TableName>, &[ShardId]),
+        objects: Vec<TableName>,
+        shards: &[ShardId],
         related: Option<Vec<TableName>>,
     ) -> Result<ActiveJob, ExecError> {
         let shards = &self.worker.catalog().with_dialect_shard(shards);
@@ -83,13 +84,13 @@ impl DdlExecutor<'_> {
             }
             None => {
                 let id = self
-                    .new_job((statement, related), (&objects, shards), owner)
+                    .new_job(statement, related, &objects, shards, owner)
                     .await?;
                 let pending = shards.iter().map(|s| (*s, ShardProgress::Pending));
                 (id, pending.collect())
             }
         };
-        let mut job = ActiveJob::new((id, owner), progress, objects, ddl_lock);
+        let mut job = ActiveJob::new(id, owner, progress, objects, ddl_lock);
         job.cancel_watch = Some(self.watch_job(id, owner));
         let referencing = referencing_table_shard(&catalog, &job.objects);
         if let Some(shard) = referencing.filter(|_| !job.resumed) {
@@ -151,7 +152,7 @@ impl DdlExecutor<'_> {
             {
                 // Once one shard has accepted the statement, the rest run it in parallel: it may take long.
                 for (i, response) in responses {
-                    self.note_response(job, i, (response, sql));
+                    self.note_response(job, i, response, sql);
                 }
                 if job.failures.is_empty() {
                     continue;
@@ -166,7 +167,7 @@ impl DdlExecutor<'_> {
             };
             self.record_sent(job, &[i]).await?;
             let response = self.run_on(job.shards[i].0, sql, cancel_on).await;
-            self.note_response(job, i, (response, sql));
+            self.note_response(job, i, response, sql);
             if !job.failures.is_empty() && (undo.is_some() || !job.has_begun()) {
                 break;
             }
@@ -249,7 +250,8 @@ impl DdlExecutor<'_> {
         &mut self,
         job: &mut ActiveJob,
         i: usize,
-        (mut response, sql): (ShardResponse, &str),
+        mut response: ShardResponse,
+        sql: &str,
     ) {
         let shard = job.shards[i].0;
         self.qualify_row_numbers(job, shard, &mut response);

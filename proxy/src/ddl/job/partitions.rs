@@ -116,7 +116,7 @@ impl DdlExecutor<'_> {
         let (JobKind::Ddl(ddl), Some(task)) = (&known.kind, known.partition_job()) else {
             return Err(DdlError::JobCancelled.into());
         };
-        let mut job = ActiveJob::new((id, owner), ddl.shards.clone(), known.objects.clone(), lock);
+        let mut job = ActiveJob::new(id, owner, ddl.shards.clone(), known.objects.clone(), lock);
         job.cancel_watch = Some(self.watch_job(id, owner));
         match Box::pin(self.run_stages(&mut job, &task.change, task.stage)).await {
             Ok(outcome) => Ok(outcome),

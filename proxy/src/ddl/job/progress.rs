@@ -47,7 +47,8 @@ pub(crate) struct ActiveJob {
 
 impl ActiveJob {
     pub(crate) fn new(
-        (id, owner): (JobId, u64),
+        id: JobId,
+        owner: u64,
         shards: Vec<(ShardId, ShardProgress)>,
         objects: Vec<TableName>,
         ddl_lock: DdlLock,

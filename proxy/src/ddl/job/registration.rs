@@ -18,8 +18,10 @@ impl DdlExecutor<'_> {
     /// Registers a job, with stages if it has `related` tables, and returns its id.
     pub(super) async fn new_job(
         &mut self,
-        (statement, related): (&str, Option<Vec<TableName>>),
-        (objects, shards): (&[TableName], &[ShardId]),
+        statement: &str,
+        related: Option<Vec<TableName>>,
+        objects: &[TableName],
+        shards: &[ShardId],
         owner: u64,
     ) -> Result<JobId, ExecError> {
         let plain = NewJob {

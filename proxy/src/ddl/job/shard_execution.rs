@@ -301,7 +301,8 @@ impl DdlExecutor<'_> {
         let taken = async {
             let names = conn.user_variable_names(mariadb).await?.unwrap_or_default();
             crate::exec::session_state::user_variables::sync_from(
-                (&self.worker, self.client),
+                &self.worker,
+                self.client,
                 conn,
                 &names,
             )

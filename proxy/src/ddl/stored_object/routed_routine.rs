@@ -35,7 +35,7 @@ pub(super) fn catalog_id(
     let mode = s.client.settings.mode;
     let database = name.database.as_deref().or(s.client.database.name())?;
     let id = RoutineId::new(kind_of(text, tokens)?.0, database, &name.name);
-    let called = calls((text, tokens), Some(database), (flavor, mode));
+    let called = calls(text, tokens, Some(database), flavor, mode);
     // A resharding job may have searched for the routines of its tables already.
     let is_moving = catalog
         .check_not_resharding(&[TableName::new(database, "")])
@@ -53,7 +53,8 @@ pub(super) fn catalog_id(
 /// Runs the statement and updates all shards and the catalog.
 pub(super) async fn run(
     s: &mut Session,
-    (name, id): (&ObjectName, &RoutineId),
+    name: &ObjectName,
+    id: &RoutineId,
     default_shard: ShardId,
     run: Run<'_>,
 ) -> ExecResult {

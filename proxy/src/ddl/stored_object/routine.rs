@@ -57,7 +57,7 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     stable.map_err(meta_client::MetaError::from)?;
     control::commit_all(s).await?;
     if let Some(id) = routed {
-        return Box::pin(routed_routine::run(s, (name, &id), default_shard, run)).await;
+        return Box::pin(routed_routine::run(s, name, &id, default_shard, run)).await;
     }
     define(
         s,

@@ -80,7 +80,7 @@ impl DdlExecutor<'_> {
             Ok(definition) => definition,
             // If the shard did not respond, keep the job; repeating the statement reads the view again.
             Err(e) if !is_rejection(&e) => return Err(e),
-            Err(e) => return Err(self.undo_view(&mut job, (name, old), (&drop, e)).await),
+            Err(e) => return Err(self.undo_view(&mut job, name, old, &drop, e).await),
         };
         if rows.is_some() && definition.view.is_none() {
             // Without the view's query, the proxy cannot plan statements on it.
@@ -119,8 +119,10 @@ impl DdlExecutor<'_> {
     async fn undo_view(
         &mut self,
         job: &mut ActiveJob,
-        (name, old): (TableName, Option<Arc<Table>>),
-        (drop, why): (&str, ExecError),
+        name: TableName,
+        old: Option<Arc<Table>>,
+        drop: &str,
+        why: ExecError,
     ) -> ExecError {
         self.undo_job(job, drop).await;
         let ended = async {

@@ -125,8 +125,7 @@ impl DdlExecutor<'_> {
         // Protects the existing rows even if the job is cancelled by force.
         self.start_above_shards(&table).await?;
         let restarted = async {
-            self.publish(job, &DdlPhase::Applying, (&table, &[]))
-                .await?;
+            self.publish(job, &DdlPhase::Applying, &table, &[]).await?;
             // The statements with ids from the old sequence have ended, and the shards have their rows.
             self.start_above_shards(&table).await
         };

@@ -91,7 +91,7 @@ impl DdlExecutor<'_> {
             TargetPlacement::Rule(_) => None,
         };
         let mut splices = self
-            .plan_new_foreign_keys(name, (placement, &rules), run)
+            .plan_new_foreign_keys(name, placement, &rules, run)
             .await?;
         if let Some(range) = t.clause.clone() {
             splices.replace(range, "");
@@ -144,9 +144,7 @@ impl DdlExecutor<'_> {
             }
             return Err(stop);
         }
-        let entry = self
-            .new_table_entry(t, (&name, target), shards[0], run)
-            .await;
+        let entry = self.new_table_entry(t, &name, target, shards[0], run).await;
         let mut table = match entry.and_then(|t| self.check_references(&t, true).map(|()| t)) {
             Ok(table) => table,
             Err(stop) => {
@@ -191,7 +189,8 @@ impl DdlExecutor<'_> {
     pub(crate) async fn new_table_entry(
         &mut self,
         t: &CreateTable,
-        (name, target): (&TableName, TargetPlacement),
+        name: &TableName,
+        target: TargetPlacement,
         shard: ShardId,
         run: Run<'_>,
     ) -> Result<Table, ExecError> {

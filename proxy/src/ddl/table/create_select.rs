@@ -58,7 +58,7 @@ pub(crate) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
     }
     let (parts, at) = split_statement(s, t, run)?;
     let name = &parts.name;
-    if run.catalog.tables.contains_key(name) || is_single_shard(s, t, (name, at), run) {
+    if run.catalog.tables.contains_key(name) || is_single_shard(s, t, name, at, run) {
         return None;
     }
     let head = &run.lexed.tokens[..at];
@@ -125,7 +125,8 @@ pub(crate) fn definition_settings(s: &Session, is_permanent: bool) -> Assigned {
 pub(crate) fn is_single_shard(
     s: &Session,
     t: &CreateTable,
-    (name, at): (&TableName, usize),
+    name: &TableName,
+    at: usize,
     run: Run<'_>,
 ) -> bool {
     let names = referenced_tables(
@@ -249,7 +250,7 @@ async fn definition_of(
         Some(head) => format!("{head} {}", String::from_utf8_lossy(&query)),
         None => create.to_string(),
     };
-    result_metadata::table_from_query(s, (run.catalog, &parts.name), &query, &create).await
+    result_metadata::table_from_query(s, run.catalog, &parts.name, &query, &create).await
 }
 
 /// Appends the statement's sharding clause to a table definition.

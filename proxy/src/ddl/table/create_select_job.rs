@@ -68,7 +68,7 @@ impl DdlExecutor<'_> {
             let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
             self.run_job_or_undo(&mut job, &sql, Some(&drop)).await?;
             let mut table = self
-                .new_table_entry(t, (&name, target), shards[0], run)
+                .new_table_entry(t, &name, target, shards[0], run)
                 .await?;
             // The table needs a sequence before the catalog assigns its id. Job ids are never table ids.
             table.id = TableId(job.id.0);
@@ -138,7 +138,7 @@ impl DdlExecutor<'_> {
         };
         let shards = d.shards.clone();
         let objects = found.objects.clone();
-        let mut job = ActiveJob::new((id, found.owner), shards, objects, DdlLock::default());
+        let mut job = ActiveJob::new(id, found.owner, shards, objects, DdlLock::default());
         let dropped =
             tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
         let is_gone = matches!(dropped, Ok(Ok(())));

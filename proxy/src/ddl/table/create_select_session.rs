@@ -35,7 +35,7 @@ pub(crate) async fn run(
     let name = &parts.name;
     if run.catalog.default_shard(Some(&name.database)) != Some(owner)
         || run.catalog.tables.contains_key(name)
-        || !is_single_shard(s, t, (name, at), run)
+        || !is_single_shard(s, t, name, at, run)
         || run.plan.flags.uses_session_values()
         || run.plan.flags.named_locks
         || s.branches.locked().next().is_some()
@@ -57,7 +57,7 @@ pub(crate) async fn run(
         let ran = run_query(s, owner, &text, run).await;
         let (ok, warnings) = ran.map_err(|stop| parts.map_error(stop, run))?;
         let insert_id = s.branches.held(owner)?.conn()?.last_insert_id().await?;
-        let copied = copy(s, t, (owner, &interim), run).await;
+        let copied = copy(s, t, owner, &interim, run).await;
         s.branches
             .held(owner)?
             .idle_conn()?
@@ -118,7 +118,8 @@ async fn run_query(
 async fn copy(
     s: &mut Session,
     t: &CreateTable,
-    (owner, interim): (ShardId, &str),
+    owner: ShardId,
+    interim: &str,
     run: Run<'_>,
 ) -> ExecResult {
     let source = TableName::new(DdlExecutor::of(s).full_name(&t.table)?.database, INTERIM);

@@ -27,7 +27,8 @@ impl DdlExecutor<'_> {
     pub(crate) async fn plan_new_foreign_keys(
         &mut self,
         name: &TableName,
-        (placement, rules): (Option<&Placement>, &[Rule]),
+        placement: Option<&Placement>,
+        rules: &[Rule],
         run: Run<'_>,
     ) -> Result<Splices, ExecError> {
         let create = |statement: &KeyStatement<'_>| statement.create(name, placement, rules);

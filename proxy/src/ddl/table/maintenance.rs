@@ -85,7 +85,7 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         all.columns = part.columns;
     }
     if checksum {
-        add_missing(s, (names, &tables), (&mut all, &mut warnings), run);
+        add_missing(s, names, &tables, &mut all, &mut warnings, run);
     }
     let rows = tables.into_iter().flat_map(|t| t.rows);
     all.rows = rows.chain(extra_rows).collect();
@@ -113,8 +113,10 @@ fn missing_database<'n>(name: &'n ObjectName, run: Run<'_>) -> Option<&'n str> {
 /// Adds the server's warnings for tables in missing databases. Each table without a checksum has one.
 fn add_missing(
     s: &Session,
-    (names, tables): (&[ObjectName], &[TableResult]),
-    (all, warnings): (&mut ResultSet, &mut Diagnostics),
+    names: &[ObjectName],
+    tables: &[TableResult],
+    all: &mut ResultSet,
+    warnings: &mut Diagnostics,
     run: Run<'_>,
 ) {
     const NAME_CHARS: u32 = 384;

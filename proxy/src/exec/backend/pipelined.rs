@@ -25,7 +25,8 @@ use wire::reply::ErrPacket;
 /// Returns the pipelined connection for a statement, or `None` if it is not eligible.
 pub(crate) fn pipeline(
     s: &Session,
-    (shard, replica): (ShardId, Option<&ReadReplica>),
+    shard: ShardId,
+    replica: Option<&ReadReplica>,
     f: &QueryPlan,
     run: Run<'_>,
 ) -> Option<Rc<Pipeline>> {

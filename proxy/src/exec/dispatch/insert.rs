@@ -74,7 +74,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
         }
         if route.may_skip_ids {
             return Ok(
-                respond_with_id_lookup(s, (&write, done), (&insert.table, &generated), run).await,
+                respond_with_id_lookup(s, &write, done, &insert.table, &generated, run).await,
             );
         }
         cross_shard_write::respond(s, write.distinct_shards(), done, run.more)
@@ -129,9 +129,9 @@ async fn execute(
         return Ok((write, done));
     };
     let cx = run.route_context(s);
-    let rows = insert.keyed_rows((global, values), &cx.args, (ids, generated))?;
+    let rows = insert.keyed_rows(global, values, &cx.args, ids, generated)?;
     let step = |s: &Session, placed: &[(usize, ShardId)]| {
-        write_of(s, insert.parts_for(&cx, (ids, generated), placed))
+        write_of(s, insert.parts_for(&cx, ids, generated, placed))
     };
     global_keys::insert::execute(s, (global, &rows), write, step, run).await
 }
@@ -139,8 +139,10 @@ async fn execute(
 /// Responds to a write in which some rows may already exist, after looking up the first inserted id.
 async fn respond_with_id_lookup(
     s: &mut Session,
-    (write, mut done): (&Write, WriteResult),
-    (table, generated): (&Table, &[u64]),
+    write: &Write,
+    mut done: WriteResult,
+    table: &Table,
+    generated: &[u64],
     run: Run<'_>,
 ) -> Outcome {
     let shards = write.distinct_shards();
@@ -148,7 +150,8 @@ async fn respond_with_id_lookup(
     let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
     let first = last_insert_id::first_inserted(
         s,
-        (table, lookup_shards),
+        table,
+        lookup_shards,
         generated.iter().copied(),
         (&mut done.ok, &mut done.warnings),
     )

@@ -88,7 +88,8 @@ async fn describe_with_gather(
     let prepared = crate::exec::read::gather::result_metadata::prepare_statement(
         s,
         run.catalog,
-        (&route, staged),
+        &route,
+        staged,
         text,
     );
     Ok(Some(prepared.await?))

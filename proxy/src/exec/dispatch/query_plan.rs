@@ -163,7 +163,7 @@ async fn run_on_shard(s: &mut Session, f: &QueryPlan, shard: ShardId, run: Run<'
     }
     let replica = s.client.replica_for(&s.worker, shard);
     if (replica.is_some() || !s.worker.is_buffering(shard, Progress::Starting))
-        && let Some(pipe) = pipelined::pipeline(s, (shard, replica.as_deref()), f, run)
+        && let Some(pipe) = pipelined::pipeline(s, shard, replica.as_deref(), f, run)
     {
         let _using = s.worker.use_primary(Some(shard), &s.client.info);
         if let Some(outcome) = pipelined::run(s, &pipe, shard, run).await? {

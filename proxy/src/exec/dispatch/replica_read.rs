@@ -66,7 +66,8 @@ fn session_allows(s: &Session) -> bool {
 pub(crate) fn preference(
     s: &Session,
     plan: &PlannedStatement,
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
 ) -> ReadPreference {
     let chosen = hint(text, tokens).unwrap_or(s.client.reads.preference());
     if !chosen.is_primary() && is_plain_read(plan) && session_allows(s) {
@@ -99,7 +100,7 @@ pub(super) fn begin(s: &mut Session, run: Run<'_>) -> Option<ReplicaRead> {
     if !s.worker.has_replicas() || s.client.statement.replica_demand.is_some() {
         return None;
     }
-    let chosen = preference(s, run.plan, (run.text, &run.lexed.tokens));
+    let chosen = preference(s, run.plan, run.text, &run.lexed.tokens);
     if chosen.is_primary() || run.wants_cursor() {
         return None;
     }

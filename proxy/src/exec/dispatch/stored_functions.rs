@@ -32,7 +32,7 @@ pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
     }
     let database = s.client.database.name();
     let flavor = s.worker.flavor.get();
-    let names = called((run.text, &run.lexed.tokens), database, flavor);
+    let names = called(run.text, &run.lexed.tokens, database, flavor);
     let Some(names) = names.filter(|names| !names.is_empty()) else {
         return Ok(None);
     };
@@ -63,7 +63,7 @@ async fn classify_calls(
         if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let function = load_routine(s, catalog, (kind, &name)).await?;
+        let function = load_routine(s, catalog, kind, &name).await?;
         let Some(function) = function.filter(|_| seen.len() <= CALLED_MAX) else {
             return Ok(StoredCalls::Unknown);
         };
@@ -79,7 +79,8 @@ async fn classify_calls(
 async fn load_routine(
     s: &Session,
     catalog: &Catalog,
-    (kind, name): (&str, &TableName),
+    kind: &str,
+    name: &TableName,
 ) -> Result<Option<StoredFunction>, ExecError> {
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
@@ -94,5 +95,5 @@ async fn load_routine(
     }
     let flavor = s.worker.flavor.get();
     Ok(first
-        .and_then(|(create, mode)| StoredFunction::read((&create, &mode), &name.database, flavor)))
+        .and_then(|(create, mode)| StoredFunction::read(&create, &mode, &name.database, flavor)))
 }

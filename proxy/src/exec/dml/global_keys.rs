@@ -61,7 +61,8 @@ impl KeyContext<'_> {
 pub(super) async fn release(
     s: &mut Session,
     cx: KeyContext<'_>,
-    (old, new): (&[KeyedRow], &[KeyedRow]),
+    old: &[KeyedRow],
+    new: &[KeyedRow],
 ) -> Result<(), ExecError> {
     for key in cx.keys.global() {
         let removed = cx.only_in(key, old, new);
@@ -81,9 +82,10 @@ pub(super) async fn release(
 pub(super) async fn claim(
     s: &mut Session,
     cx: KeyContext<'_>,
-    (old, new): (&[KeyedRow], &[KeyedRow]),
+    old: &[KeyedRow],
+    new: &[KeyedRow],
 ) -> Result<(), ExecError> {
-    reserve_ids(s, cx, (old, new)).await?;
+    reserve_ids(s, cx, old, new).await?;
     for key in cx.keys.global() {
         claim_values(s, cx, key, &cx.only_in(key, new, old)).await?;
     }
@@ -114,7 +116,8 @@ async fn claim_values(
 async fn reserve_ids(
     s: &mut Session,
     cx: KeyContext<'_>,
-    (old, new): (&[KeyedRow], &[KeyedRow]),
+    old: &[KeyedRow],
+    new: &[KeyedRow],
 ) -> Result<(), ExecError> {
     let (Some(at), Some(_)) = (cx.keys.id_position(), cx.keys.table.sequence_key()) else {
         return Ok(());

@@ -20,7 +20,8 @@ const IDS_MAX: usize = 1_000;
 /// statement's. If the lookup fails, returns the first id with a warning, since the rows are already written.
 pub(crate) async fn first_inserted(
     s: &mut Session,
-    (table, shards): (&Table, &[ShardId]),
+    table: &Table,
+    shards: &[ShardId],
     generated: impl Iterator<Item = u64> + Clone,
     (ok, warnings): (&mut OkPacket, &mut Diagnostics),
 ) -> Option<u64> {

@@ -251,7 +251,7 @@ async fn lock_keys(
     shard: ShardId,
 ) -> Result<Option<Vec<Vec<KeyValue>>>, ExecError> {
     let locking = route.locking.as_deref().unwrap_or_default();
-    let keys = row_locks::lock(s, (&route.table, shard), (locking, route.writes)).await?;
+    let keys = row_locks::lock(s, &route.table, shard, (locking, route.writes)).await?;
     let all_stay = keys.len() == route.rows && keys.iter().all(|key| route.keeps(key));
     Ok(all_stay.then_some(keys))
 }

@@ -154,7 +154,7 @@ async fn run_once(
                 response.ok.affected_rows = response.ok.affected_rows.saturating_sub(cascaded);
             }
             StagedEffect::Added(added) => {
-                insert::write(s, &mut gather, staging, (added, run), &mut response).await?;
+                insert::write(s, &mut gather, staging, added, run, &mut response).await?;
             }
         }
     }
@@ -170,14 +170,15 @@ async fn run_once(
             .await?;
         }
     }
-    finish_returning(s, gather, (route, &changing), run, response).await
+    finish_returning(s, gather, route, &changing, run, response).await
 }
 
 /// Keeps the temporary tables if RETURNING needs their rows, and drops them otherwise.
 async fn finish_returning(
     s: &mut Session,
     mut gather: GatherConn,
-    (route, changing): (&StageRoute, &[StagingTable]),
+    route: &StageRoute,
+    changing: &[StagingTable],
     run: Run<'_>,
     mut response: WriteResponse,
 ) -> Result<WriteResponse, ExecError> {

@@ -13,7 +13,8 @@ use wire::resultset::RowFormat;
 /// that is not known exactly is empty.
 pub(crate) async fn lock(
     s: &mut Session,
-    (table, shard): (&Table, ShardId),
+    table: &Table,
+    shard: ShardId,
     (locking, writes): (&[u8], bool),
 ) -> Result<Vec<Vec<KeyValue>>, ExecError> {
     let done = run_steps(s, None, async |sources| {

@@ -25,7 +25,8 @@ const COMBINED: [&str; 5] = ["ANSI", "DB2", "MAXDB", "MSSQL", "POSTGRESQL"];
 /// time. Fails if a non-ASCII text was prepared under another client character set.
 pub(crate) async fn with_prepare_settings(
     s: &mut Session,
-    (text, then): (&[u8], &Rc<Settings>),
+    text: &[u8],
+    then: &Rc<Settings>,
     run: impl AsyncFnOnce(&mut Session) -> ExecResult,
 ) -> ExecResult {
     let now = &s.client.settings.plain;

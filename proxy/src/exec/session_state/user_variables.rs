@@ -46,7 +46,8 @@ pub(crate) async fn sync(
 
 /// Like [`sync`], for a connection that the session holds for one statement only.
 pub(crate) async fn sync_from(
-    (worker, client): (&Worker, &mut ClientState),
+    worker: &Worker,
+    client: &mut ClientState,
     conn: &mut ServerConn,
     names: &[String],
 ) -> Result<(), ExecError> {

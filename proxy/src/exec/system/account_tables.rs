@@ -115,7 +115,7 @@ fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> Str
     let nothing = PrivilegeSet::default();
     let columns = match table {
         _ if lists_privileges => {
-            privilege_tables::privilege_row(table, (&nobody, &GrantLevel::Global), "", false)
+            privilege_tables::privilege_row(table, &nobody, &GrantLevel::Global, "", false)
         }
         Accounts::Users => user_row(&nobody, nothing, None),
         Accounts::RolesMapping | Accounts::RoleEdges => role_row(table, &nobody, &nobody, false),

@@ -27,7 +27,7 @@ pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<
         let names = privileges.iter().map(Privilege::name);
         let names = names.chain(privileges.is_empty().then_some("USAGE"));
         let is_grantable = granted.has(Privilege::GrantOption);
-        out.extend(names.map(|name| privilege_row(table, (account, &level), name, is_grantable)));
+        out.extend(names.map(|name| privilege_row(table, account, &level, name, is_grantable)));
     }
     out
 }
@@ -35,7 +35,8 @@ pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<
 /// Builds one row of `table`.
 pub(super) fn privilege_row(
     table: Accounts,
-    (account, level): (&UserName, &GrantLevel),
+    account: &UserName,
+    level: &GrantLevel,
     privilege: &str,
     is_grantable: bool,
 ) -> Row {

@@ -34,7 +34,7 @@ pub(crate) async fn run(
     let text = session_functions::replace(s, run.text, &run.lexed.tokens);
     let lexed = s.lex(&text)?;
     let session = (s.client.database.name(), flavor);
-    let text = rewrite(session, (&text, &lexed.tokens), &edits);
+    let text = rewrite(session, &text, &lexed.tokens, &edits);
     let request = leased::request_with(s, run, text);
     leased::run_request(s, shard, (request, None, run.plan.flags), run).await
 }

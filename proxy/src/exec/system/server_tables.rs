@@ -32,7 +32,7 @@ pub(crate) async fn rewrite_query(
     for (name, table) in names.iter().zip(&tables) {
         let qualified = TableName::new(name.table.schema(), table);
         if !queries.contains_key(&qualified) {
-            let query = table_query(s, (name.table, &qualified), run, warnings).await?;
+            let query = table_query(s, name.table, &qualified, run, warnings).await?;
             queries.insert(qualified.clone(), query);
         }
         substitutions.push(Substitution {
@@ -48,7 +48,8 @@ pub(crate) async fn rewrite_query(
 /// Checks the user's privilege, and builds the query that returns the rows of one table.
 async fn table_query(
     s: &mut Session,
-    (kind, table): (ServerTable, &TableName),
+    kind: ServerTable,
+    table: &TableName,
     run: Run<'_>,
     warnings: &mut Diagnostics,
 ) -> Result<String, ExecError> {

@@ -162,7 +162,7 @@ impl CopyStream {
         let to = (table, &shared.placer, &shared.needs_verification);
         let copied = batch_writer::copy(&mut self.writers, to, (conn, rows), self.verb).await;
         copied.map_err(|e| match table.conversion {
-            Some(_) => e.for_unfit_row((&table.name, &table.shadow), "a row"),
+            Some(_) => e.for_unfit_row(&table.name, &table.shadow, "a row"),
             None => e,
         })
     }

@@ -40,7 +40,7 @@ impl Cutover<'_> {
         let checkpoint = self.shared.checkpoint;
         let catalog = self.servers.meta.watch().borrow().clone();
         let prepared = run_on_all(&mut self.conns, |shard, conn| {
-            prepare_on(conn, (&catalog, plan, checkpoint), shard)
+            prepare_on(conn, &catalog, plan, checkpoint, shard)
         });
         let mut size = MoveSize::default();
         collect_results(prepared.await)?
@@ -154,7 +154,9 @@ impl Cutover<'_> {
 /// Gives a source empty tables for the rows that leave. Returns the size of a target's shadow tables.
 async fn prepare_on(
     conn: &mut ServerConn,
-    (catalog, plan, checkpoint): (&Catalog, &CopyPlan, Checkpoint),
+    catalog: &Catalog,
+    plan: &CopyPlan,
+    checkpoint: Checkpoint,
     shard: ShardId,
 ) -> Result<MoveSize, ReshardError> {
     if checkpoint.has_moved_rows(conn).await? {
@@ -178,7 +180,8 @@ async fn prepare_on(
             insert_fence::drop_from(conn, &table.name).await?;
             size += measure(
                 conn,
-                (catalog, table),
+                catalog,
+                table,
                 (&table.shadow_sql(), "TRUE"),
                 u64::MAX,
             )

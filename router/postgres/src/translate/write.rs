@@ -56,7 +56,8 @@ impl Translator<'_> {
     fn locked_rows(
         &mut self,
         block: &Select,
-        (table, condition): (&PgTable, &str),
+        table: &PgTable,
+        condition: &str,
         values: &[String],
     ) -> Result<String, Obstacle> {
         let key = table.primary_key_of(TARGET);
@@ -105,7 +106,7 @@ impl Translator<'_> {
         let rows = match block.limit {
             Some(_) => format!(
                 "USING {}",
-                self.locked_rows(block, (&table, &condition), &[])?
+                self.locked_rows(block, &table, &condition, &[])?
             ),
             None => format!("WHERE {condition}"),
         };
@@ -183,7 +184,7 @@ impl Translator<'_> {
              SELECT {}, (count(*) FILTER (WHERE is_changed))::text FROM u",
             quote_table(&table.name),
             assignments.join(", "),
-            self.locked_rows(block, (&table, &condition), &old)?,
+            self.locked_rows(block, &table, &condition, &old)?,
             differs(&old),
             self.checked_count(block, &table, &condition)?
         ))

@@ -21,9 +21,11 @@ pub struct RoutineCall {
 
 /// The calls in a text whose unqualified names refer to `database`.
 pub fn calls(
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     database: Option<&str>,
-    (flavor, mode): (Flavor, LexMode),
+    flavor: Flavor,
+    mode: LexMode,
 ) -> Vec<RoutineCall> {
     let c = Cursor::new(text, tokens, mode);
     let start = |at: usize| match at.checked_sub(2) {
@@ -88,11 +90,7 @@ pub fn is_called(catalog: &Catalog, flavor: Flavor, id: &RoutineId) -> bool {
             let text = d.create.as_bytes();
             let mode = LexMode::from_sql_mode(&d.sql_mode);
             let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
-            let all = calls(
-                (text, &tokens),
-                Some(&caller.id.name.database),
-                (flavor, mode),
-            );
+            let all = calls(text, &tokens, Some(&caller.id.name.database), flavor, mode);
             all.iter().any(|call| call.may_name(id))
         })
     })

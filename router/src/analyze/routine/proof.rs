@@ -170,7 +170,7 @@ impl Proof<'_> {
             }
         }
         let mut passed_out = Vec::new();
-        for call in calls((text, start.rest()), ctx.database, (ctx.flavor, ctx.mode)) {
+        for call in calls(text, start.rest(), ctx.database, ctx.flavor, ctx.mode) {
             let Some(callee) = self.callee(&call)? else {
                 continue;
             };
@@ -439,7 +439,7 @@ fn check_confined(
             .unwrap_or_default()
             .tokens;
         let database = Some(routine.id.name.database.as_str());
-        let called = calls((text, &tokens), database, (ctx.flavor, mode));
+        let called = calls(text, &tokens, database, ctx.flavor, mode);
         let mut called = called.iter().filter_map(|call| call.routine(catalog));
         let tables = referenced_tables(catalog, database, text, &tokens).tables;
         tables.iter().any(is_elsewhere)

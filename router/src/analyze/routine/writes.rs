@@ -207,7 +207,7 @@ impl StoredWrites {
                 self.add_read(ctx.catalog, ctx.flavor, &table.name);
             }
         }
-        let found = calls((text, tokens), ctx.database, (ctx.flavor, ctx.mode));
+        let found = calls(text, tokens, ctx.database, ctx.flavor, ctx.mode);
         // A call into a package is either not found, or has the package for its database.
         let procedures = found
             .iter()

@@ -74,13 +74,14 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
         RoleEdges,
     ];
     let table = |name: &str| all.into_iter().find(|t| name == t.name());
-    let mut found = find_names((database, "mysql"), text, tokens, table);
+    let mut found = find_names(database, "mysql", text, tokens, table);
     let listing = |name: &str| {
         let mut all = Accounts::OF_INFORMATION_SCHEMA.into_iter();
         all.find(|t| name.eq_ignore_ascii_case(t.name()))
     };
     found.extend(find_names(
-        (database, "information_schema"),
+        database,
+        "information_schema",
         text,
         tokens,
         listing,

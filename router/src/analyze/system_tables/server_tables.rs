@@ -61,7 +61,7 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
         // Any unqualified name would count as a table of performance_schema, even DUAL.
         let database = database.filter(|_| kind != ServerTable::Performance);
         let which = |table: &str| kind.includes(table).then_some(kind);
-        find_names((database, kind.schema()), text, tokens, which)
+        find_names(database, kind.schema(), text, tokens, which)
     };
     ServerTable::ALL.into_iter().flat_map(of_kind).collect()
 }

@@ -112,7 +112,7 @@ pub fn replaced(
     } else {
         format!("(SELECT * {VISIBLE})")
     };
-    in_place_of((TABLE, &query), database, text, tokens)
+    in_place_of(TABLE, &query, database, text, tokens)
 }
 
 /// The select list that shows triggers as their users created them. Only MariaDB has undo logs.
@@ -133,13 +133,14 @@ fn columns(flavor: Flavor, order: &str) -> String {
 /// The byte ranges at which a query references the information_schema table `table`, each with a replacement
 /// that reads `query` (in parentheses) instead.
 pub(crate) fn in_place_of(
-    (table, query): (&str, &str),
+    table: &str,
+    query: &str,
     database: Option<&str>,
     text: &[u8],
     tokens: &[Token],
 ) -> Vec<(Range<usize>, String)> {
     let is_it = |name: &str| name.eq_ignore_ascii_case(table).then_some(());
-    let found = find_names((database, "information_schema"), text, tokens, is_it);
+    let found = find_names(database, "information_schema", text, tokens, is_it);
     let place = |name: SystemTableName<()>| {
         let range = TokenRange::new(name.tokens.start as u32, name.tokens.end as u32);
         // Aliases may be case-sensitive, so the spelling is preserved.

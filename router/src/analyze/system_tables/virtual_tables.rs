@@ -115,5 +115,5 @@ pub(crate) fn find(
         return Vec::new();
     }
     let database = is_current.then_some(VIRTUAL_DATABASE);
-    find_names((database, VIRTUAL_DATABASE), text, tokens, table)
+    find_names(database, VIRTUAL_DATABASE, text, tokens, table)
 }

@@ -126,7 +126,7 @@ impl Args<'_> {
         kind: &KeyType,
     ) -> Option<KeyBounds> {
         if *kind == KeyType::Date || kind.fractional_digits().is_some() {
-            return self.time_bounds((low, high), kind);
+            return self.time_bounds(low, high, kind);
         }
         let value = |source: Option<ValueSource>| {
             let value = source.map(|source| self.key_value(source, kind, KeyUsage::Compare));
@@ -137,7 +137,8 @@ impl Args<'_> {
 
     fn time_bounds(
         &self,
-        (low, high): (Option<ValueSource>, Option<ValueSource>),
+        low: Option<ValueSource>,
+        high: Option<ValueSource>,
         kind: &KeyType,
     ) -> Option<KeyBounds> {
         let range = |source: Option<ValueSource>| match source {

@@ -96,9 +96,11 @@ impl InsertPlan {
     /// Completes the values from [`Self::global_values`] with each row's generated id and shard.
     pub fn keyed_rows(
         &self,
-        (global, values): (&GlobalInsert, Vec<RowValues>),
+        global: &GlobalInsert,
+        values: Vec<RowValues>,
         args: &Args<'_>,
-        (ids, generated): (&RowIds, &[u64]),
+        ids: &RowIds,
+        generated: &[u64],
     ) -> Result<Vec<KeyedRow>, Refusal> {
         let mut generated = generated.iter().copied();
         let id_position = global.keys.id_position();
@@ -129,7 +131,8 @@ impl InsertPlan {
     pub fn parts_for(
         &self,
         cx: &RouteContext<'_>,
-        (ids, generated): (&RowIds, &[u64]),
+        ids: &RowIds,
+        generated: &[u64],
         placed: &[(usize, ShardId)],
     ) -> Vec<InsertPart> {
         let mut by_shard: BTreeMap<ShardId, Vec<usize>> = BTreeMap::new();

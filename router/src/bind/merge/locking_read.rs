@@ -144,7 +144,7 @@ impl LockingRead {
 
     /// The statement that locks at most `rows` rows, scanning backwards from `last` to `after` (exclusive) or
     /// to the start.
-    pub fn backwards(&self, (after, last): (Option<&str>, &str), rows: u64) -> Option<Vec<u8>> {
+    pub fn backwards(&self, after: Option<&str>, last: &str, rows: u64) -> Option<Vec<u8>> {
         let SortedColumn { name, .. } = self.sorted()?;
         let mut range = match self.sorted()? {
             c if c.is_descending => format!("{name} >= {last}"),

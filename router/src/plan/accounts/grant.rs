@@ -90,7 +90,8 @@ impl AccountPlanner<'_> {
 
     pub(super) fn roles(
         &mut self,
-        (roles, users): (&[NamedUser], &[NamedUser]),
+        roles: &[NamedUser],
+        users: &[NamedUser],
         revoke: bool,
         with_admin: bool,
     ) -> Result<(), ClientError> {

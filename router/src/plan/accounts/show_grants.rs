@@ -18,7 +18,8 @@ pub fn of_superuser(account: &UserName, mariadb: bool) -> Vec<String> {
 /// Returns the grants of the account with a key, and those of its `active` roles.
 pub fn of_user(
     catalog: &Catalog,
-    (key, user): (&String, &User),
+    key: &String,
+    user: &User,
     active: &BTreeSet<String>,
     mariadb: bool,
 ) -> Vec<String> {

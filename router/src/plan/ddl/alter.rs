@@ -15,7 +15,8 @@ pub fn check_alter(
     catalog: &Catalog,
     table: &Table,
     actions: &[AlterAction],
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
 ) -> Result<(), Refusal> {
     check_definition(text, tokens, table.placement == Placement::Reference)?;
     if shards_of(catalog, table).len() > 1 {

@@ -11,7 +11,7 @@ use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
-fn calls((text, tokens): (&[u8], &[Token]), i: usize, wanted: fn(Effects) -> bool) -> bool {
+fn calls(text: &[u8], tokens: &[Token], i: usize, wanted: fn(Effects) -> bool) -> bool {
     let is = |n: usize, op| is_op_at(tokens, n, op);
     let named = |t: &Token| match t.kind {
         TokenKind::Word => wanted(effects(&text[t.range()], false)),
@@ -53,13 +53,13 @@ pub fn check_definition(text: &[u8], tokens: &[Token], is_reference: bool) -> Re
     for (i, t) in tokens.iter().enumerate() {
         let empty = is_op_at(tokens, i + 2, Op::RParen);
         let is_session_value =
-            calls((text, tokens), i, |e| e.session) && empty || is_word(text, *t, b"CURRENT_USER");
+            calls(text, tokens, i, |e| e.session) && empty || is_word(text, *t, b"CURRENT_USER");
         let function = || String::from_utf8_lossy(&text[t.range()]).to_ascii_uppercase();
         if is_session_value {
             let function = function();
             return Err(DdlError::SessionDefault { function }.into());
         }
-        if is_reference && calls((text, tokens), i, Effects::differs_between_shards) {
+        if is_reference && calls(text, tokens, i, Effects::differs_between_shards) {
             let function = function();
             return Err(DdlError::ReferenceDefault { function }.into());
         }

@@ -342,7 +342,7 @@ impl Planner<'_> {
         let input = analysis
             .filter(|_| seq_shard.is_none())
             .and_then(|a| self.insert_input(insert, table, a));
-        let of_query = source_column_rewrites(self, (insert, table), (&names, analysis))?;
+        let of_query = source_column_rewrites(self, insert, table, &names, analysis)?;
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
         let keys = GlobalKeys::of(self.ctx.catalog, table)?;
         let staged = StagedWrite {

@@ -109,21 +109,23 @@ impl GlobalKeys {
     /// each counts as two affected rows. Unlike a locking read, this locks no gaps.
     pub fn claim_entries(
         &self,
-        (key, index): (&TrackedKey, &Table),
+        key: &TrackedKey,
+        index: &Table,
         entries: &[IndexEntry<'_>],
         token: u64,
     ) -> String {
-        let insert = self.insert_entries((key, index), entries);
+        let insert = self.insert_entries(key, index, entries);
         format!("{insert} ON DUPLICATE KEY UPDATE {CONTENTION_COLUMN} = {token}")
     }
 
     /// Inserts entries, or overwrites their owners.
     pub fn overwrite_entries(
         &self,
-        (key, index): (&TrackedKey, &Table),
+        key: &TrackedKey,
+        index: &Table,
         entries: &[IndexEntry<'_>],
     ) -> String {
-        let insert = self.insert_entries((key, index), entries);
+        let insert = self.insert_entries(key, index, entries);
         let owner = quote_name(OWNER_COLUMN);
         format!("{insert} ON DUPLICATE KEY UPDATE {owner} = VALUES({owner})")
     }
@@ -131,7 +133,8 @@ impl GlobalKeys {
     /// Reads the entries that [`Self::claim_entries`] found taken. It returns [`ordinals`], then the owner.
     pub fn contended_entries(
         &self,
-        (key, index): (&TrackedKey, &Table),
+        key: &TrackedKey,
+        index: &Table,
         values: &[&KeyTuple],
     ) -> String {
         let columns = entry_columns(key);
@@ -146,7 +149,7 @@ impl GlobalKeys {
     }
 
     /// Reads the owner of one entry, without locking.
-    pub fn read_owner(&self, (key, index): (&TrackedKey, &Table), value: &KeyTuple) -> String {
+    pub fn read_owner(&self, key: &TrackedKey, index: &Table, value: &KeyTuple) -> String {
         let owner = quote_name(OWNER_COLUMN);
         let table = index.name.quoted();
         let condition = self.equals(key, &entry_columns(key), value);
@@ -154,11 +157,7 @@ impl GlobalKeys {
     }
 
     /// Deletes entries.
-    pub fn delete_entries(
-        &self,
-        (key, index): (&TrackedKey, &Table),
-        values: &[&KeyTuple],
-    ) -> String {
+    pub fn delete_entries(&self, key: &TrackedKey, index: &Table, values: &[&KeyTuple]) -> String {
         // Only the multi-table syntax takes an index hint, without which a small table is locked in full.
         let table = index.name.quoted();
         let condition = self.any_of(key, &entry_columns(key), values);
@@ -171,7 +170,8 @@ impl GlobalKeys {
     /// Inserts entries; fails if one exists.
     pub fn insert_entries(
         &self,
-        (key, index): (&TrackedKey, &Table),
+        key: &TrackedKey,
+        index: &Table,
         entries: &[IndexEntry<'_>],
     ) -> String {
         let row = |(value, owner): &IndexEntry<'_>| {

@@ -70,11 +70,7 @@ impl Planner<'_> {
             return (plan, effects);
         }
         let mut routed = Vec::new();
-        for call in calls(
-            (self.text, self.tokens),
-            ctx.database,
-            (ctx.flavor, ctx.mode),
-        ) {
+        for call in calls(self.text, self.tokens, ctx.database, ctx.flavor, ctx.mode) {
             let Some(routine) = call.routine(ctx.catalog) else {
                 continue;
             };

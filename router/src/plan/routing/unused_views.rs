@@ -12,7 +12,8 @@ use sql::{Statement, Token};
 /// Returns `names` without the views that the statement certainly does not use; `None` to keep `names`.
 pub(crate) fn without(
     ctx: PlanContext<'_>,
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     statement: &Statement,
     names: &ReferencedTables,
 ) -> Option<ReferencedTables> {

@@ -394,7 +394,7 @@ impl Planner<'_> {
             return Ok(());
         }
         let tables: Vec<TableName> = self.names.tables.iter().map(|t| t.name.clone()).collect();
-        let once = avoid_reopen(self.ctx, (self.text, self.tokens), &tables, added);
+        let once = avoid_reopen(self.ctx, self.text, self.tokens, &tables, added);
         once.map(drop).map_err(|block| {
             let why = why.to_string();
             let block = block.to_string();

@@ -57,7 +57,7 @@ impl Planner<'_> {
                 let aggregates = condition
                     .queries
                     .iter()
-                    .filter_map(|q| aggregate::plan(a, (block, condition), *q));
+                    .filter_map(|q| aggregate::plan(a, block, condition, *q));
                 found.extend(
                     aggregates
                         .filter(|s| self.can_combine(&s.part))

@@ -77,7 +77,7 @@ impl Session {
                             .await?;
                     }
                 }
-                Some(before) => self.convert_column((old, before), (new, after)).await?,
+                Some(before) => self.convert_column(old, before, new, after).await?,
             }
             let verb = if after.is_nullable { "DROP" } else { "SET" };
             self.backend
@@ -113,9 +113,11 @@ impl Session {
     /// sql_mode, and returns the values of `after` by row.
     async fn altered(
         &mut self,
-        (old, before): (&PgTable, &[PgColumn]),
+        old: &PgTable,
+        before: &[PgColumn],
         rows: &[PgRow],
-        (change, after): (&str, &PgColumn),
+        change: &str,
+        after: &PgColumn,
     ) -> Outcome<Vec<(Option<usize>, PgRow)>> {
         let name = TableName::new(&old.name.database, SCRATCH);
         let restore = &self.variables.clone().restore;
@@ -127,7 +129,7 @@ impl Session {
         );
         self.dialect.create(restore, &name, &create);
         self.dialect
-            .load(restore, (&name, before), rows.iter(), Some(0))
+            .load(restore, &name, before, rows.iter(), Some(0))
             .await?;
         let conn = self.dialect.session();
         if conn
@@ -163,7 +165,7 @@ impl Session {
                 ));
             }
             let rows = self
-                .altered((table, &[]), &[Vec::new()], ("ADD", column))
+                .altered(table, &[], &[Vec::new()], "ADD", column)
                 .await?;
             default = rows
                 .into_iter()
@@ -210,8 +212,10 @@ impl Session {
 
     async fn convert_column(
         &mut self,
-        (old, before): (&PgTable, &PgColumn),
-        (new, after): (&PgTable, &PgColumn),
+        old: &PgTable,
+        before: &PgColumn,
+        new: &PgTable,
+        after: &PgColumn,
     ) -> Outcome {
         let table = quote_table(&new.name);
         let kind = after.kind.stored_type();
@@ -231,7 +235,7 @@ impl Session {
                 break;
             }
             let converted = self
-                .altered((old, from_ref(before)), &rows, (&change, after))
+                .altered(old, from_ref(before), &rows, &change, after)
                 .await?;
             let ids = array(converted.iter().map(|(n, _)| ctids.get((*n)?)));
             let values = array(converted.iter().map(|(_, row)| row.first()?.as_ref()));
@@ -258,7 +262,7 @@ impl Session {
             self.dialect
                 .create(restore, &table.name, &table.temporary_table(None));
             self.dialect
-                .load(restore, (&table.name, &table.columns), rows.iter(), None)
+                .load(restore, &table.name, &table.columns, rows.iter(), None)
                 .await?;
         }
     }

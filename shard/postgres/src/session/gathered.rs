@@ -60,7 +60,8 @@ impl Session {
         request: &Request<'_>,
         execution: &Invocation<'_>,
         plan: &Plan,
-        (attempt, why): (Attempt, Obstacle),
+        attempt: Attempt,
+        why: Obstacle,
     ) -> Outcome<Reply> {
         let statement = syntax::parse(execution);
         let mut pushdown = Pushdown::All;
@@ -97,7 +98,7 @@ impl Session {
         }
         let mark = self.responder.mark();
         let done = self
-            .write(request, (execution, &statement), targets, attempt)
+            .write(request, execution, &statement, targets, attempt)
             .await;
         if done.is_err() {
             // The rows of RETURNING must not precede the error.
@@ -200,7 +201,8 @@ impl Session {
                 self.dialect
                     .load(
                         restore,
-                        (&table.name, &table.columns),
+                        &table.name,
+                        &table.columns,
                         rows.iter().map(|(_, row)| row),
                         None,
                     )

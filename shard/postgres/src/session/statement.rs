@@ -456,7 +456,7 @@ impl Session {
                 break why;
             }
         };
-        match Box::pin(self.run_gathered(request, execution, plan, (attempt, why.clone()))).await {
+        match Box::pin(self.run_gathered(request, execution, plan, attempt, why.clone())).await {
             Err(Failure::Client(err)) if err.code == CANT_REOPEN_TABLE => {
                 Err(unsupported(format!(
                     "{} in a statement that uses a table twice, with MySQL as the dialect shard",

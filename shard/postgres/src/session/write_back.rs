@@ -124,7 +124,8 @@ impl Session {
     pub(super) async fn write(
         &mut self,
         request: &Request<'_>,
-        (execution, statement): (&Invocation<'_>, &SyntaxTree),
+        execution: &Invocation<'_>,
+        statement: &SyntaxTree,
         mut targets: Vec<Target>,
         attempt: Attempt,
     ) -> Outcome<Reply> {
@@ -227,7 +228,8 @@ impl Session {
             self.dialect
                 .load(
                     restore,
-                    (&table.name, &table.columns),
+                    &table.name,
+                    &table.columns,
                     rows.iter().map(|(_, row)| row),
                     is_numbered.then_some(0),
                 )

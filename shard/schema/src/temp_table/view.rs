@@ -20,7 +20,8 @@ pub struct ViewColumns<'a> {
 /// reproduced.
 pub fn temp_table_for_view(
     view: ViewColumns<'_>,
-    (database, table): (&str, &str),
+    database: &str,
+    table: &str,
     keeps: impl Fn(&str) -> bool,
 ) -> Result<TempTableDefinition, UnsupportedDefinition> {
     let all = view.shown.iter().filter_map(|row| match row.as_slice() {

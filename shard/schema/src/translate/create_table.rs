@@ -50,7 +50,8 @@ impl TranslatedTable {
     /// the table's default collation.
     pub fn of(
         create: &str,
-        (table, default): (&TableDefinition, &str),
+        table: &TableDefinition,
+        default: &str,
         [from, to]: [Flavor; 2],
         chosen: &CollationMap,
     ) -> Option<TranslatedTable> {
@@ -74,7 +75,7 @@ impl TranslatedTable {
                 items.push(rewriter.key_or_check(range, to));
                 continue;
             };
-            items.push(rewriter.column(range, (column, chosen.of(&column.collation)), to));
+            items.push(rewriter.column(range, column, chosen.of(&column.collation), to));
         }
         let rest = rewriter.options(options_start..tokens.len());
         let options = format!("DEFAULT {} {rest}", collated(chosen.of(default)));
@@ -180,7 +181,8 @@ impl Rewriter<'_> {
     fn column(
         &self,
         range: Range<usize>,
-        (c, collation): (&Column, &str),
+        c: &Column,
+        collation: &str,
         to: Flavor,
     ) -> TranslatedItem {
         let mut at = self.end_of(range.start + 1);
@@ -278,7 +280,7 @@ mod tests {
         let mut chosen = CollationMap::default();
         chosen.insert("utf8mb4_0900_ai_ci", "utf8mb4_bin");
         let flavors = versions.map(Flavor::from_version);
-        TranslatedTable::of(create, (&table, "utf8mb4_0900_ai_ci"), flavors, &chosen).unwrap()
+        TranslatedTable::of(create, &table, "utf8mb4_0900_ai_ci", flavors, &chosen).unwrap()
     }
 
     #[test]

@@ -9,7 +9,8 @@ use catalog::{Catalog, KeyColumn, Placement, SameName, Sharding};
 /// # Errors
 /// Returns the table for which this cannot be proved, and the reason.
 pub(crate) fn check_colocated<'t>(
-    (catalog, database): (&Catalog, &str),
+    catalog: &Catalog,
+    database: &str,
     own: (&Sharding, &TableDefinition),
     others: &'t [TriggerStatement],
 ) -> Result<(), (&'t str, &'static str)> {

@@ -71,7 +71,7 @@ fuzz_target!(|data: &[u8]| {
     }
     let _ = sql::parameters::parse_using(sql::cursor::Cursor::new(text, &lexed.tokens, mode));
     let values = vec![sql::parameters::ParameterValue::Text(b"'\\".to_vec()); lexed.tokens.len()];
-    let _ = sql::parameters::substitute((text, &lexed.tokens), (mode, flavor), &values);
+    let _ = sql::parameters::substitute(text, &lexed.tokens, mode, flavor, &values);
     CATALOG.with(|catalog| {
         let (database, flavor) = (Some("corpus"), Flavor::default());
         let ctx = PlanContext {

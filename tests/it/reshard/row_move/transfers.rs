@@ -38,7 +38,7 @@ async fn pace() {
 }
 
 /// Pays from an account of tenant 0 to one of another tenant. Each writer has its own accounts.
-async fn transfer(port: u16, (writer, mode): (u64, &str), progress: Arc<Progress>) {
+async fn transfer(port: u16, writer: u64, mode: &str, progress: Arc<Progress>) {
     let mut c = connect_as(port, "app", "pw").await;
     run(
         &mut c,
@@ -88,8 +88,7 @@ async fn scatter_read(port: u16, reads: &str, progress: Arc<Progress>) {
 impl Load {
     fn start(port: u16, mode: &'static str) -> Load {
         let progress = Arc::new(Progress::default());
-        let writers =
-            (0..WRITERS).map(|n| tokio::spawn(transfer(port, (n, mode), progress.clone())));
+        let writers = (0..WRITERS).map(|n| tokio::spawn(transfer(port, n, mode, progress.clone())));
         let readers =
             ["primary", "replica"].map(|on| tokio::spawn(scatter_read(port, on, progress.clone())));
         let clients = writers.chain(readers).collect();

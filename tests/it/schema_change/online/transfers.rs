@@ -43,7 +43,7 @@ async fn client(port: u16) -> Conn {
 }
 
 /// Each client has its own accounts, so that clients cannot deadlock.
-async fn transfer(port: u16, (number, accounts): (u64, u64), progress: Arc<Progress>) {
+async fn transfer(port: u16, number: u64, accounts: u64, progress: Arc<Progress>) {
     let mut c = client(port).await;
     for n in (0..).take_while(|_| !progress.stop.load(Ordering::Relaxed)) {
         let [from, to] = [n, n * 7 + 1].map(|n| n % (accounts / CLIENTS) * CLIENTS + number);
@@ -110,7 +110,7 @@ async fn change_under_transfers(port: u16, ddl: &mut Conn, changes: &[&str]) {
     let progress = Arc::new(Progress::default());
     create_tables(c, accounts).await;
     let transfers = || progress.transfers.load(Ordering::Relaxed);
-    let writer = |n| tokio::spawn(transfer(port, (n, accounts), progress.clone()));
+    let writer = |n| tokio::spawn(transfer(port, n, accounts, progress.clone()));
     let reader = tokio::spawn(read_all(port, accounts, progress.clone()));
     let clients = Vec::from_iter((0..CLIENTS).map(writer).chain([reader]));
     for change in changes {

@@ -114,7 +114,7 @@ pub(super) enum Until {
 /// Shows progress until `until` holds, then returns exit code 0. Works without a terminal too. Fails if a job
 /// was cancelled or rolled back.
 pub(super) async fn watch(client: &Client, jobs: &[u64], until: Until) -> CliResult {
-    watch_with_cancelled(client, (jobs, &[]), until).await
+    watch_with_cancelled(client, jobs, &[], until).await
 }
 
 /// Shows the progress of a job until it has finished, and prints no result. Fails if it was cancelled.
@@ -161,7 +161,8 @@ async fn check_completed(client: &Client, finished: Vec<u64>) -> Result<(), CliE
 /// Like [`watch`], but accepts any outcome for the jobs in `cancelled`.
 pub(super) async fn watch_with_cancelled(
     client: &Client,
-    (jobs, cancelled): (&[u64], &[u64]),
+    jobs: &[u64],
+    cancelled: &[u64],
     until: Until,
 ) -> CliResult {
     let mut bars = Bars::new()?;

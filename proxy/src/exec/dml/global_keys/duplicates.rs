@@ -62,14 +62,14 @@ pub(in crate::exec::dml) async fn insert(
     }
     let mut deleted = 0;
     for (n, batch) in rows.chunks(BATCH_ROWS).enumerate() {
-        let claimed = ClaimedRows::claim(s, (cx, handling), batch).await?;
+        let claimed = ClaimedRows::claim(s, cx, handling, batch).await?;
         if batch.len() == 1 || claimed.are_independent() {
             deleted += claimed.write(s, n * BATCH_ROWS, &mut write).await?;
             continue;
         }
         claimed.release_free(s, |_, _| true).await?;
         for (offset, row) in batch.chunks(1).enumerate() {
-            let claimed = ClaimedRows::claim(s, (cx, handling), row).await?;
+            let claimed = ClaimedRows::claim(s, cx, handling, row).await?;
             deleted += claimed
                 .write(s, n * BATCH_ROWS + offset, &mut write)
                 .await?;
@@ -81,7 +81,8 @@ pub(in crate::exec::dml) async fn insert(
 impl<'a> ClaimedRows<'a> {
     async fn claim(
         s: &mut Session,
-        (cx, handling): (KeyContext<'a>, DuplicateHandling),
+        cx: KeyContext<'a>,
+        handling: DuplicateHandling,
         rows: &'a [KeyedRow],
     ) -> Result<Self, ExecError> {
         let mut conflicts = Vec::new();
@@ -290,9 +291,9 @@ impl<'a> ClaimedRows<'a> {
     async fn finish_replace(&self, s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
         let old = Vec::from_iter(self.conflicts.iter().map(|c| c.existing.values.clone()));
         let old = self.cx.locate(s, &old).await?;
-        release(s, self.cx, (&old, self.rows)).await?;
+        release(s, self.cx, &old, self.rows).await?;
         self.check_unindexed(s, shards, |_, _| true).await?;
-        self.claim_unless_free(s, (&old, self.rows)).await
+        self.claim_unless_free(s, &old, self.rows).await
     }
 
     /// Finds the rows that ON DUPLICATE KEY UPDATE may have changed, and corrects their entries. A duplicate
@@ -353,15 +354,16 @@ impl<'a> ClaimedRows<'a> {
         new.dedup();
         let old = self.cx.locate(s, &old).await?;
         let new = self.cx.locate(s, &new).await?;
-        release(s, self.cx, (&old, &new)).await?;
-        self.claim_unless_free(s, (&old, &new)).await
+        release(s, self.cx, &old, &new).await?;
+        self.claim_unless_free(s, &old, &new).await
     }
 
     /// Claims the values that `new` adds to `old`, except those that were claimed beforehand.
     async fn claim_unless_free(
         &self,
         s: &mut Session,
-        (old, new): (&[KeyedRow], &[KeyedRow]),
+        old: &[KeyedRow],
+        new: &[KeyedRow],
     ) -> Result<(), ExecError> {
         for key in self.cx.keys.global() {
             let free = self
@@ -453,7 +455,7 @@ impl<'a> ClaimedRows<'a> {
         for (key, free) in self.free.iter().filter(|(key, _)| !key.has_all_entries()) {
             let written = Vec::from_iter(free.iter().filter(|c| is_written(key, c.position)));
             let rows = Vec::from_iter(written.iter().map(|c| c.row.clone()));
-            reserve_ids(s, self.cx, (&[], &rows)).await?;
+            reserve_ids(s, self.cx, &[], &rows).await?;
             let values = Vec::from_iter(written.iter().map(|c| &c.value));
             let scope = self.cx.keys.shards().iter().map(|shard| {
                 let others = (0..written.len()).filter(|n| shards[written[*n].position] != *shard);

@@ -45,10 +45,7 @@ pub(super) async fn insert(
     let (mut placed, refusal) = place(s, cx, (key, index), &values).await;
     refusal.map_or(Ok(()), Err)?;
     let token = RandomState::new().hash_one(0u8) | 1;
-    let claim = |at: &[usize]| {
-        cx.keys
-            .claim_entries((key, index), &pick(entries, at), token)
-    };
+    let claim = |at: &[usize]| cx.keys.claim_entries(key, index, &pick(entries, at), token);
     let responses = send(s, cx, index, &placed, claim).await?;
     let mut responses = responses.iter();
     placed.retain(|_, at| {
@@ -56,7 +53,7 @@ pub(super) async fn insert(
             .next()
             .is_some_and(|response| are_all_new(at.len(), response))
     });
-    let select = |at: &[usize]| cx.keys.contended_entries((key, index), &pick(&values, at));
+    let select = |at: &[usize]| cx.keys.contended_entries(key, index, &pick(&values, at));
     let responses = send(s, cx, index, &placed, select).await?;
     let mut taken = Vec::new();
     for ((shard, at), response) in placed.iter().zip(&responses) {
@@ -74,12 +71,13 @@ pub(super) async fn insert(
 pub(super) async fn take_over(
     s: &mut Session,
     cx: KeyContext<'_>,
-    (key, index): (&TrackedKey, &Table),
+    key: &TrackedKey,
+    index: &Table,
     entries: &[IndexEntry<'_>],
 ) -> Result<(), ExecError> {
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
     let (placed, _) = place(s, cx, (key, index), &values).await;
-    let overwrite = |at: &[usize]| cx.keys.overwrite_entries((key, index), &pick(entries, at));
+    let overwrite = |at: &[usize]| cx.keys.overwrite_entries(key, index, &pick(entries, at));
     send(s, cx, index, &placed, overwrite).await.map(drop)
 }
 
@@ -96,7 +94,7 @@ pub(super) async fn delete(
     for values in values.chunks(VALUES_MAX) {
         // A value that cannot be placed has no entry.
         let (placed, _) = place(s, cx, (key, index), values).await;
-        let delete = |at: &[usize]| cx.keys.delete_entries((key, index), &pick(values, at));
+        let delete = |at: &[usize]| cx.keys.delete_entries(key, index, &pick(values, at));
         send(s, cx, index, &placed, delete).await?;
     }
     Ok(())

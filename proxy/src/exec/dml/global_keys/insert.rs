@@ -35,7 +35,7 @@ pub(crate) async fn execute(
             return Box::pin(in_steps(s, (cx, global.handling), rows, step)).await;
         }
         let done = execute_step(s, write.clone()).await?;
-        claim(s, cx, (&[], rows)).await?;
+        claim(s, cx, &[], rows).await?;
         Ok((write, done))
     })
     .await?;

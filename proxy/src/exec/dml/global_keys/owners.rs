@@ -86,7 +86,8 @@ pub(super) async fn find(
         entries::take_over(
             s,
             cx,
-            (key, index),
+            key,
+            index,
             &Vec::from_iter(stale.map(|n| entries[*n])),
         )
         .await?;

@@ -162,10 +162,8 @@ impl Search<'_> {
         let table = &self.cx.keys.table.name;
         let reads_table = s.branches.locked().next().is_none();
         let each = conditions.iter();
-        let each = each.map(|(shard, condition)| {
-            s.worker
-                .row_presence((*shard, table), condition, reads_table)
-        });
+        let each = each
+            .map(|(shard, condition)| s.worker.row_presence(*shard, table, condition, reads_table));
         Ok(s.cancellable(try_join_all(each)).await??)
     }
 

@@ -43,7 +43,7 @@ pub(crate) async fn run(
     let next = s.branches.next.clone();
     let done = run_atomically(s, SAVEPOINT, async |s| {
         if is_ready(s).await? {
-            execute(s, (f, change), shards, run).await
+            execute(s, f, change, shards, run).await
         } else {
             Err(untracked(change))
         }
@@ -75,7 +75,8 @@ fn untracked(change: &TrackedChange) -> ExecError {
 
 async fn execute(
     s: &mut Session,
-    (f, change): (&QueryPlan, &TrackedChange),
+    f: &QueryPlan,
+    change: &TrackedChange,
     shards: &[ShardId],
     run: Run<'_>,
 ) -> Result<WriteResult, ExecError> {
@@ -93,7 +94,7 @@ async fn execute(
     let wanted = limit
         .unwrap_or(u64::MAX)
         .saturating_add(u64::from(!change.deletes));
-    let (old, is_complete) = read_before(s, (f, change), shards, wanted.min(ROWS_MAX), run).await?;
+    let (old, is_complete) = read_before(s, f, change, shards, wanted.min(ROWS_MAX), run).await?;
     let count = old.len() as u64;
     // Without gap locks, a row that is committed meanwhile may take the place of one that was read.
     let may_choose = limit.is_some_and(|limit| count > limit || count == limit && !locks_gaps(s));
@@ -119,8 +120,8 @@ async fn execute(
         // A primary key has changed.
         return Err(untracked(change));
     }
-    release(s, cx, (&old, &new)).await?;
-    claim(s, cx, (&old, &new)).await?;
+    release(s, cx, &old, &new).await?;
+    claim(s, cx, &old, &new).await?;
     Ok(done)
 }
 
@@ -132,18 +133,19 @@ pub(in crate::exec::dml) async fn update_entries(
     deletes: bool,
 ) -> Result<(), ExecError> {
     if deletes || cx.keys.global().next().is_none() {
-        return release(s, cx, (old, &[])).await;
+        return release(s, cx, old, &[]).await;
     }
     let new = read_after(s, cx, old).await?;
-    release(s, cx, (old, &new)).await?;
-    claim(s, cx, (old, &new)).await
+    release(s, cx, old, &new).await?;
+    claim(s, cx, old, &new).await
 }
 
 /// Locks up to `rows` of the statement's rows on each shard and returns their keys, and whether
 /// [`ROWS_MAX`] was enough.
 async fn read_before(
     s: &mut Session,
-    (f, change): (&QueryPlan, &TrackedChange),
+    f: &QueryPlan,
+    change: &TrackedChange,
     shards: &[ShardId],
     rows: u64,
     run: Run<'_>,

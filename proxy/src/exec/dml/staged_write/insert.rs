@@ -63,7 +63,8 @@ pub(super) async fn write(
     s: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
-    (added, run): (&Added, Run<'_>),
+    added: &Added,
+    run: Run<'_>,
     response: &mut WriteResponse,
 ) -> Result<(), ExecError> {
     let ids = ids(s, gather, staging, added).await?;
@@ -112,7 +113,7 @@ pub(super) async fn write(
         ids.as_ref(),
         (counts_itself, run.plan.flags.loads),
     );
-    report_id(s, (staging, added, run), allocated, response).await?;
+    report_id(s, staging, added, run, allocated, response).await?;
     if response.insert_id.is_none() && added.on_duplicate.is_some() {
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
         response.insert_id = by_expression;
@@ -167,7 +168,7 @@ impl Inserter<'_> {
         );
         while let Some((numbers, rows)) = new_rows.next(s, gather, cx).await? {
             if handling == DuplicateHandling::Error {
-                claim(s, cx, (&[], &rows)).await?;
+                claim(s, cx, &[], &rows).await?;
                 continue;
             }
             let write = async |s: &mut Session, placed: &[(usize, ShardId)]| {
@@ -273,7 +274,9 @@ fn flags_of(range: TokenRange, run: Run<'_>) -> StatementFlags {
 /// Reports the first allocated id that an inserted row actually has.
 async fn report_id(
     s: &mut Session,
-    (staging, added, run): (&StagingTable, &Added, Run<'_>),
+    staging: &StagingTable,
+    added: &Added,
+    run: Run<'_>,
     allocated: &IdRange,
     response: &mut WriteResponse,
 ) -> Result<(), ExecError> {
@@ -285,13 +288,9 @@ async fn report_id(
         let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
         let reported = (&mut response.ok, &mut response.diagnostics);
-        response.insert_id = last_insert_id::first_inserted(
-            s,
-            (&staging.table, shards),
-            allocated.clone(),
-            reported,
-        )
-        .await;
+        response.insert_id =
+            last_insert_id::first_inserted(s, &staging.table, shards, allocated.clone(), reported)
+                .await;
         response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
     let rows_end = added

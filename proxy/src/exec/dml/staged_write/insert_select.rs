@@ -92,7 +92,7 @@ async fn write(
             key_moves::check(s)?;
             gather.conn()?.plan_session(&copy_settings(&s.worker), None);
             has_written = true;
-            insert::write(s, &mut gather, &staging, (added, run), &mut batch).await?;
+            insert::write(s, &mut gather, &staging, added, run, &mut batch).await?;
             response.append(batch);
             if !stream.as_ref().is_some_and(is_pending) {
                 return Ok::<_, NoResult>(());
@@ -102,7 +102,7 @@ async fn write(
         }
     };
     let Err(mut why) = batches.await else {
-        return Ok(finish_returning(s, gather, (stage, &[staging]), run, response).await?);
+        return Ok(finish_returning(s, gather, stage, &[staging], run, response).await?);
     };
     if stream.as_ref().is_some_and(is_pending) && is_deadlock_victim(s, &why).await {
         // The rest of the query may wait for the session that needs this one's locks.

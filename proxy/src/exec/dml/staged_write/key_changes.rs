@@ -27,21 +27,21 @@ pub(super) async fn apply(
     };
     let mut after = 0;
     let mut has_new_values = false;
-    while let Some((old, new)) = next_changes(s, gather, (staging, cx), &mut after).await? {
-        release(s, cx, (&old, &new)).await?;
+    while let Some((old, new)) = next_changes(s, gather, staging, cx, &mut after).await? {
+        release(s, cx, &old, &new).await?;
         has_new_values |= !new.is_empty();
     }
     after = 0;
     while has_new_values
-        && let Some((old, new)) = next_changes(s, gather, (staging, cx), &mut after).await?
+        && let Some((old, new)) = next_changes(s, gather, staging, cx, &mut after).await?
     {
-        claim(s, cx, (&old, &new)).await?;
+        claim(s, cx, &old, &new).await?;
     }
     let mut added = NewRows::of(staging, no_ids(), false);
     while staged.upsert.is_some()
         && let Some((_, rows)) = added.next(s, gather, cx).await?
     {
-        claim(s, cx, (&[], &rows)).await?;
+        claim(s, cx, &[], &rows).await?;
     }
     Ok(())
 }
@@ -50,7 +50,8 @@ pub(super) async fn apply(
 async fn next_changes(
     s: &Session,
     gather: &mut GatherConn,
-    (staging, cx): (&StagingTable, KeyContext<'_>),
+    staging: &StagingTable,
+    cx: KeyContext<'_>,
     after: &mut u64,
 ) -> Result<Option<(Vec<KeyedRow>, Vec<KeyedRow>)>, ExecError> {
     let mut old = Vec::new();

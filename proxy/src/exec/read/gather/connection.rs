@@ -288,7 +288,8 @@ impl GatherConn {
     pub(super) async fn avoid_reopen(
         &mut self,
         worker: &Worker,
-        (ctx, text): (PlanContext<'_>, &[u8]),
+        ctx: PlanContext<'_>,
+        text: &[u8],
         added: Option<&TableName>,
     ) -> Result<Option<Vec<u8>>, ExecError> {
         if ctx.flavor.mariadb {
@@ -296,7 +297,7 @@ impl GatherConn {
         }
         let lexed = Lexed::new(text, ctx.mode, ctx.flavor).map_err(Refusal::syntax)?;
         let tables: Vec<TableName> = self.tables.iter().map(|t| t.name.clone()).collect();
-        let rewritten = avoid_reopen(ctx, (text, &lexed.tokens), &tables, added);
+        let rewritten = avoid_reopen(ctx, text, &lexed.tokens, &tables, added);
         let rewritten = rewritten.map_err(|block| {
             let why = "it runs on temporary tables".to_string();
             let block = block.to_string();
@@ -339,11 +340,12 @@ impl GatherConn {
         &mut self,
         worker: &Worker,
         client: &ClientState,
-        (catalog, route): (&Catalog, &GatherRoute),
+        catalog: &Catalog,
+        route: &GatherRoute,
     ) -> Result<(), ExecError> {
         for table in route.tables.iter().map(|t| &t.table) {
             if let Some(query) = table.computed() {
-                self.compute_view(worker, client, (catalog, &table.name), query)
+                self.compute_view(worker, client, catalog, &table.name, query)
                     .await?;
             }
         }
@@ -356,7 +358,8 @@ impl GatherConn {
         &mut self,
         worker: &Worker,
         client: &ClientState,
-        (catalog, name): (&Catalog, &TableName),
+        catalog: &Catalog,
+        name: &TableName,
         query: &str,
     ) -> Result<(), ExecError> {
         let ctx = PlanContext {
@@ -366,7 +369,7 @@ impl GatherConn {
             ..client.plan_context(worker, catalog)
         };
         let rewritten = self
-            .avoid_reopen(worker, (ctx, query.as_bytes()), None)
+            .avoid_reopen(worker, ctx, query.as_bytes(), None)
             .await?;
         let query = rewritten.as_deref().unwrap_or(query.as_bytes());
         let copy_settings = copy_settings(worker);

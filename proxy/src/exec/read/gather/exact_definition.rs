@@ -28,7 +28,8 @@ pub(super) enum InexactDdl<'t> {
 /// Returns the CREATE statement with the original characters. Its AUTO_INCREMENT value may be stale.
 pub(super) async fn exact_ddl(
     worker: &Worker,
-    (shard, name): (ShardId, &TableName),
+    shard: ShardId,
+    name: &TableName,
     create: InexactDdl<'_>,
 ) -> Result<String, ShardError> {
     let text = match create {

@@ -123,7 +123,7 @@ impl<'r> Fetcher<'r> {
                 None => return Ok(Progress::Done),
                 Some(FetchStep::Keys(source, link)) => {
                     let keys =
-                        semi_join::keys((sources.worker, sources.client), gather, source, link);
+                        semi_join::keys(sources.worker, sources.client, gather, source, link);
                     let keys = keys.await?;
                     let packet = gather.conn()?.packet_bytes_max().await?;
                     self.schedule.record_keys(link, keys.as_ref(), packet);
@@ -215,8 +215,7 @@ impl<'r> Fetcher<'r> {
         let locks = !is_estimate && !lock.is_empty();
         let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
-                reference_locks::lock_same_rows(sources, (read, free), &known, (time, bound))
-                    .await?
+                reference_locks::lock_same_rows(sources, read, free, &known, time, bound).await?
             }
             None => None,
         };

@@ -86,7 +86,8 @@ async fn build_outcome(
     if flags.writes_user_variables {
         // Some variables may have been assigned before an error.
         user_variables::sync_from(
-            (&s.worker, &mut s.client),
+            &s.worker,
+            &mut s.client,
             conn,
             &user_variables::names_in(run),
         )

@@ -47,15 +47,16 @@ enum PassResult {
 pub(super) async fn copy(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, locking): (&GatherRoute, Locking<'_>),
+    route: &GatherRoute,
+    locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<Option<Gathered>, ExecError> {
     if route.tables.iter().any(|t| t.skips_locked()) {
-        return copy_skip_locked(s, gather, (route, locking), run).await;
+        return copy_skip_locked(s, gather, route, locking, run).await;
     }
     // Under LOCK TABLES, other connections would wait for the session's own locks, and rows need no locks.
     if locking.locks == LockScope::Nothing || s.branches.locked().next().is_some() {
-        return Ok(match search(s, gather, (route, locking), run).await? {
+        return Ok(match search(s, gather, route, locking, run).await? {
             (PassResult::Enough(gathered, _), _) => Some(gathered),
             _ => None,
         });
@@ -66,13 +67,13 @@ pub(super) async fn copy(
     };
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
     for attempt in 0..PASSES_MAX {
-        let (verdict, mut part) = search(s, gather, (route, dry_run), run).await?;
+        let (verdict, mut part) = search(s, gather, route, dry_run, run).await?;
         part.rows = match verdict {
             PassResult::Enough(_, rows) => rows,
             PassResult::NotTried => wanted * GROWTH.pow(attempt),
             PassResult::TooFew(_) | PassResult::Unusable => break,
         };
-        match run_pass(s, gather, (route, locking), part, run).await? {
+        match run_pass(s, gather, route, locking, part, run).await? {
             PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
             PassResult::TooFew(_) => {}
             PassResult::Unusable | PassResult::NotTried => break,
@@ -86,7 +87,8 @@ pub(super) async fn copy(
 async fn copy_skip_locked(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, locking): (&GatherRoute, Locking<'_>),
+    route: &GatherRoute,
+    locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<Option<Gathered>, ExecError> {
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
@@ -95,7 +97,7 @@ async fn copy_skip_locked(
         yields_to: SMALL_TABLE_FACTOR * wanted,
     };
     for _ in 0..SKIP_LOCKED_PASSES_MAX {
-        let found = match run_pass(s, gather, (route, locking), part, run).await? {
+        let found = match run_pass(s, gather, route, locking, part, run).await? {
             PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
             PassResult::TooFew(found) => found,
             PassResult::Unusable | PassResult::NotTried => break,
@@ -112,7 +114,8 @@ async fn copy_skip_locked(
 async fn search(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, locking): (&GatherRoute, Locking<'_>),
+    route: &GatherRoute,
+    locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<(PassResult, LeadingRows), ExecError> {
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
@@ -120,22 +123,20 @@ async fn search(
     let yields_to = SMALL_TABLE_FACTOR * if locking.is_dry_run { wanted } else { rows };
     let mut part = LeadingRows { rows, yields_to };
     for _ in 1..PASSES_MAX {
-        match run_pass(s, gather, (route, locking), part, run).await? {
+        match run_pass(s, gather, route, locking, part, run).await? {
             PassResult::TooFew(_) => part.rows *= GROWTH,
             verdict => return Ok((verdict, part)),
         }
         part.yields_to = part.yields_to.max(part.rows);
     }
-    Ok((
-        run_pass(s, gather, (route, locking), part, run).await?,
-        part,
-    ))
+    Ok((run_pass(s, gather, route, locking, part, run).await?, part))
 }
 
 async fn run_pass(
     s: &mut Session,
     gather: &mut GatherConn,
-    (route, locking): (&GatherRoute, Locking<'_>),
+    route: &GatherRoute,
+    locking: Locking<'_>,
     part: LeadingRows,
     run: Run<'_>,
 ) -> Result<PassResult, ExecError> {

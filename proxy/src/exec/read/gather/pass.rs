@@ -87,7 +87,7 @@ pub(super) async fn run(
     if let Some(table) = probe::find_repeated_hour(s, gather, route).await? {
         return Ok(PassOutcome::PushdownFailed(table));
     }
-    let views = gather.compute_views(&s.worker, &s.client, (run.catalog, route));
+    let views = gather.compute_views(&s.worker, &s.client, run.catalog, route);
     s.cancellable(views).await??;
     let bytes = budget.bytes;
     let targets = fetcher.targets;

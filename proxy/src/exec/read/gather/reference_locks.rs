@@ -18,9 +18,11 @@ use wire::resultset::RowFormat;
 /// raises warnings on rows that it scans.
 pub(super) async fn lock_same_rows<'r>(
     sources: &mut Sources<'_>,
-    (read, free): (&TableRead<'r>, ReferenceRowLocker<'r>),
+    read: &TableRead<'r>,
+    free: ReferenceRowLocker<'r>,
     indexes: &[(String, String)],
-    (time, bound): (Option<&str>, Option<&BoundStatement<'_>>),
+    time: Option<&str>,
+    bound: Option<&BoundStatement<'_>>,
 ) -> Result<Option<TableRead<'r>>, ExecError> {
     let first = read.shards.get(..1).ok_or_else(router::plan::no_shards)?;
     let mut skipped = Vec::new();

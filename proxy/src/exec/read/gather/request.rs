@@ -45,7 +45,7 @@ pub(in crate::exec) async fn build(
     };
     let (_, login) = gather.pool_and_login()?;
     let ending = StatementCanceller::with_client(login, gather.conn()?.thread_id);
-    let rewrite = gather.avoid_reopen(&s.worker, (ctx, text), added.as_ref());
+    let rewrite = gather.avoid_reopen(&s.worker, ctx, text, added.as_ref());
     let Some(text) = ending.wait(&s.io, &s.client.info, rewrite).await? else {
         return Ok(request);
     };

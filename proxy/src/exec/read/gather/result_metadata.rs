@@ -24,7 +24,8 @@ use wire::reply::ErrPacket;
 /// table name in SHOW CREATE TABLE, and the quoted list of columns that the query fills.
 pub(crate) async fn table_from_query(
     s: &mut Session,
-    (catalog, name): (&Catalog, &TableName),
+    catalog: &Catalog,
+    name: &TableName,
     query: &[u8],
     create: &str,
 ) -> Result<(String, String), ExecError> {
@@ -49,11 +50,11 @@ pub(crate) async fn table_from_query(
         create_tables(&mut sources, &mut gather, &route, None).await?;
         sources.close().await?;
         gather
-            .compute_views(worker, client, (catalog, &route))
+            .compute_views(worker, client, catalog, &route)
             .await?;
         let database = client.database.on_servers();
         let ctx = client.plan_context(worker, catalog);
-        let rewritten = gather.avoid_reopen(worker, (ctx, query), None).await?;
+        let rewritten = gather.avoid_reopen(worker, ctx, query, None).await?;
         let read = rewritten.as_deref().unwrap_or(query);
         // The query is the last part of the CREATE statement.
         let head = create.as_bytes().strip_suffix(query);
@@ -84,7 +85,8 @@ pub(crate) async fn table_from_query(
 pub(crate) async fn prepare_statement(
     s: &mut Session,
     catalog: &Catalog,
-    (route, staged): (&GatherRoute, Option<&StagedWrite>),
+    route: &GatherRoute,
+    staged: Option<&StagedWrite>,
     text: &[u8],
 ) -> Result<Prepared, ExecError> {
     let mut gather = GatherConn::open(s, route.gather_shard, StatementFlags::default()).await?;
@@ -104,7 +106,7 @@ pub(crate) async fn prepare_statement(
         }
         sources.close().await?;
         let ctx = client.plan_context(worker, catalog);
-        let rewritten = gather.avoid_reopen(worker, (ctx, text), added).await?;
+        let rewritten = gather.avoid_reopen(worker, ctx, text, added).await?;
         let conn = gather.conn_for(client)?;
         let prepared = conn.prepare(rewritten.as_deref().unwrap_or(text)).await?;
         let prepared = prepared.map_err(ExecError::Server)?;

@@ -61,8 +61,7 @@ async fn passes(
         route.to_mut().disable_string_limit_pushdown();
     }
     if route.leading.is_some()
-        && let Some(gathered) =
-            Box::pin(limit_join::copy(s, gather, (&route, locking), run)).await?
+        && let Some(gathered) = Box::pin(limit_join::copy(s, gather, &route, locking, run)).await?
     {
         return Ok(gathered);
     }

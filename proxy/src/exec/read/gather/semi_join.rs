@@ -17,7 +17,8 @@ use wire::resultset::RowFormat;
 
 /// Returns the values of a join column in the temporary table of `source`, or `None` if there are too many.
 pub(super) async fn keys(
-    (worker, client): (&Worker, &ClientState),
+    worker: &Worker,
+    client: &ClientState,
     gather: &mut GatherConn,
     source: &GatherTableRoute,
     link: &SemiJoin,

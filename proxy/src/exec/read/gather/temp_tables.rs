@@ -98,7 +98,7 @@ pub(in crate::exec) async fn create_tables(
         } else {
             let mut shadow = read_only_definition(sources, *first, table).await?;
             if copied.relevance.is_some() {
-                shadow.add_invisible_double((&name.database, &name.table), RELEVANCE_COLUMN);
+                shadow.add_invisible_double(&name.database, &name.table, RELEVANCE_COLUMN);
             }
             gather.create_shadow(table, shadow, flavor).await?;
         }
@@ -137,7 +137,7 @@ pub(in crate::exec) async fn create_target(
         StagedEffect::Added(_) => StagingMode::Insert,
     };
     let flavor = sources.worker.flavor.get();
-    let target = staging_table((&create, flavor), &name.database, &name.table, change)
+    let target = staging_table(&create, flavor, &name.database, &name.table, change)
         .map_err(|why| temp_table_error(name, why))?;
     gather.create(name, &target.columns, &target.create).await?;
     Ok(target)
@@ -153,7 +153,7 @@ async fn exact_ddl(
     let read = if schema::show_create::is_temporary_table(shown) {
         schema::exact_definition::definition(sources.conn(shard).await?, name).await
     } else {
-        exact_definition::exact_ddl(sources.worker, (shard, name), InexactDdl::Table(shown)).await
+        exact_definition::exact_ddl(sources.worker, shard, name, InexactDdl::Table(shown)).await
     };
     read.map_err(|e| inexact_ddl_error(name, &e))
 }
@@ -177,7 +177,7 @@ async fn read_only_definition(
         let of = (&*name.database, &*name.table);
         let shows = |c: &str| table.needs_index_on(c);
         let derive = |create: &str| {
-            temp_table_for_table((create, flavor), of, keeps, shows)
+            temp_table_for_table(create, flavor, of, keeps, shows)
                 .map_err(|why| temp_table_error(name, why))
         };
         let shown = sources.definition(shard, name).await?;
@@ -236,11 +236,11 @@ async fn read_only_definition(
         json: &json,
         with_defaults: defined.as_ref().map_or(&[], |t| &t.definition.columns),
     };
-    let shadow = temp_table_for_view(columns, (&name.database, &name.table), keeps);
+    let shadow = temp_table_for_view(columns, &name.database, &name.table, keeps);
     let mut shadow = shadow.map_err(|why| temp_table_error(name, why))?;
     if schema::exact_definition::may_be_inexact(&shadow.create) {
         let create = InexactDdl::View(&shadow.create);
-        let create = exact_definition::exact_ddl(sources.worker, (shard, name), create).await;
+        let create = exact_definition::exact_ddl(sources.worker, shard, name, create).await;
         shadow.create = create.map_err(|e| inexact_ddl_error(name, &e))?;
     }
     Ok(shadow)

@@ -41,7 +41,7 @@ impl Gaps {
             if is_tied || column.is_bounded && after.is_none() {
                 continue;
             }
-            let text = table.backwards((after, last), rows + 1)?;
+            let text = table.backwards(after, last, rows + 1)?;
             reads.push((n, run.request_once(&text, &table.params)));
             expected.push(rows);
         }

@@ -74,12 +74,7 @@ impl DuplicateHandling {
         let how = |at: &usize| {
             let column = &keys.columns[*at].column;
             if columns.iter().any(|c| c.is_name(&column.name)) {
-                assigned(
-                    planner,
-                    (insert, table),
-                    &column.name,
-                    column.auto_increment,
-                )
+                assigned(planner, insert, table, &column.name, column.auto_increment)
             } else {
                 Assigned::Itself
             }
@@ -132,7 +127,7 @@ pub(in crate::plan) fn check_on_duplicate(
     let is_auto = |c: &str| auto.is_some_and(|a| c.is_name(&a.column));
     for column in insert.on_duplicate.iter().flatten() {
         let is_key = s.key_index(column).is_some();
-        let how = || assigned(planner, (insert, table), column, is_auto(column));
+        let how = || assigned(planner, insert, table, column, is_auto(column));
         if (is_key || is_id(column)) && how() == Assigned::Other {
             let column = column.clone();
             let table = table.name.to_string();
@@ -169,7 +164,8 @@ pub(super) fn may_give(insert: &Insert, table: &Table, column: &str) -> bool {
 /// The value of `column` after all assignments to it.
 fn assigned(
     planner: Planner<'_>,
-    (insert, table): (&Insert, &Table),
+    insert: &Insert,
+    table: &Table,
     column: &str,
     is_id: bool,
 ) -> Assigned {
@@ -185,7 +181,7 @@ fn assigned(
             && names_column(&mut c, insert, column)
             && (c.eat_op(Op::Eq) || c.eat_op(Op::Assign))
         {
-            let this = value(&mut c, (insert, table), column, is_id);
+            let this = value(&mut c, insert, table, column, is_id);
             found = match found {
                 None => Some(this),
                 Some(before) if before == this => Some(this),
@@ -224,7 +220,8 @@ fn names_column(c: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
 /// unchanged.
 fn value(
     c: &mut Cursor<'_>,
-    (insert, table): (&Insert, &Table),
+    insert: &Insert,
+    table: &Table,
     column: &str,
     is_id: bool,
 ) -> Assigned {

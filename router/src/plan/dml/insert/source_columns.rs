@@ -28,11 +28,13 @@ struct SourceColumn {
 /// The token ranges of the references, in order, each with its replacement.
 pub(in crate::plan) fn source_column_rewrites(
     planner: Planner<'_>,
-    (insert, table): (&Insert, &Table),
-    (names, analysis): (&ReferencedTables, Option<&Analysis<'_>>),
+    insert: &Insert,
+    table: &Table,
+    names: &ReferencedTables,
+    analysis: Option<&Analysis<'_>>,
 ) -> Result<Vec<(TokenRange, String)>, Refusal> {
     let replaced = |column: SourceColumn| {
-        let inserted = analysis.and_then(|a| inserted_as(a, (insert, table), &column));
+        let inserted = analysis.and_then(|a| inserted_as(a, insert, table, &column));
         let Some(inserted) = inserted.filter(|_| !column.in_default) else {
             let name = column.table.map(|t| t + ".").unwrap_or_default() + &column.name;
             let column = if column.in_default {
@@ -45,7 +47,7 @@ pub(in crate::plan) fn source_column_rewrites(
         };
         Ok((column.tokens, format!(" VALUES({}) ", quote_name(inserted))))
     };
-    let mut all = named(planner, (insert, table), (names, analysis));
+    let mut all = named(planner, insert, table, names, analysis);
     if let Some(alias) = &insert.alias {
         // The row alias is sent to the shards with the rows.
         let c = Cursor::new(planner.text, planner.tokens, planner.ctx.mode);
@@ -62,8 +64,10 @@ pub(in crate::plan) fn source_column_rewrites(
 
 fn named(
     planner: Planner<'_>,
-    (insert, table): (&Insert, &Table),
-    (names, analysis): (&ReferencedTables, Option<&Analysis<'_>>),
+    insert: &Insert,
+    table: &Table,
+    names: &ReferencedTables,
+    analysis: Option<&Analysis<'_>>,
 ) -> Vec<SourceColumn> {
     if insert.on_duplicate.is_none() {
         return Vec::new();
@@ -125,7 +129,8 @@ fn named(
 /// The target column that receives the SELECT's column `wanted` and stores all its values unchanged.
 fn inserted_as<'t>(
     a: &Analysis<'_>,
-    (insert, table): (&Insert, &'t Table),
+    insert: &Insert,
+    table: &'t Table,
     wanted: &SourceColumn,
 ) -> Option<&'t str> {
     let block = a

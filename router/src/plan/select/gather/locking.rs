@@ -72,7 +72,7 @@ impl Planner<'_> {
         for copied in &mut gather.tables {
             let is_changed = is_changed(&copied.name);
             copied.lock = match &locks {
-                Some((a, locks)) => self.lock_for_write(copied, (a, locks), is_changed)?,
+                Some((a, locks)) => self.lock_for_write(copied, a, locks, is_changed)?,
                 None => any.map(|lock| lock.waiting()),
             };
             copied.is_exclusive = is_changed || copied.lock.is_some_and(|l| l.is_exclusive);
@@ -84,7 +84,8 @@ impl Planner<'_> {
     fn lock_for_write(
         self,
         copied: &mut GatherTable,
-        (a, locks): (&Analysis<'_>, &[Option<TableLock>]),
+        a: &Analysis<'_>,
+        locks: &[Option<TableLock>],
         is_changed: bool,
     ) -> Result<Option<TableLock>, &'static str> {
         let uses = locks_of(a, locks, &copied.name);

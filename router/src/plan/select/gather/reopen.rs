@@ -38,7 +38,8 @@ pub fn copy_name(n: usize) -> String {
 /// of an INSERT. The error says why no rewrite is possible, or what MySQL would reject too.
 pub fn avoid_reopen(
     ctx: PlanContext<'_>,
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
     tables: &[TableName],
     added: Option<&TableName>,
 ) -> Result<Option<ReopenRewrite>, &'static str> {
@@ -53,7 +54,7 @@ pub fn avoid_reopen(
                 return uses.rewrite(added);
             };
             let lexed = Lexed::new(&text, ctx.mode, ctx.flavor).map_err(|_| cte::TWICE)?;
-            let once = avoid_reopen(ctx, (&text, &lexed.tokens), tables, added)?;
+            let once = avoid_reopen(ctx, &text, &lexed.tokens, tables, added)?;
             Ok(once.or(Some(ReopenRewrite {
                 text,
                 copies: Vec::new(),

@@ -243,7 +243,7 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
         let source = source
             .text(" WHERE ")
             .conjunction(&tokens_of(&fragment.conditions)?);
-        self.add_input((role, fragment.instances(), source), keys)
+        self.add_input(role, fragment.instances(), source, keys)
     }
 
     fn add_subquery(&mut self, join: &SubqueryJoin<'s, 'a>) -> Option<()> {
@@ -258,12 +258,14 @@ impl<'s, 'a> JoinPlanner<'s, 'a> {
         let source = source
             .text(" WHERE ")
             .conjunction(&tokens_of(&join.filters)?);
-        self.add_input((role, join.block.instances.clone(), source), &join.keys)
+        self.add_input(role, join.block.instances.clone(), source, &join.keys)
     }
 
     fn add_input(
         &mut self,
-        (role, instances, source): (InputRole, Vec<TableInstanceId>, SqlTemplate),
+        role: InputRole,
+        instances: Vec<TableInstanceId>,
+        source: SqlTemplate,
         equalities: &[KeyEquality<'_>],
     ) -> Option<()> {
         let mut keys = Vec::new();

@@ -54,7 +54,7 @@ impl Planner<'_> {
         let (literals, sorted) = if self.flags.skips_locked {
             (KeyLiterals::of_primary_key(alias, &table.definition)?, None)
         } else {
-            let (literals, sorted) = sorted_column(a, block, (alias, &table.definition))?;
+            let (literals, sorted) = sorted_column(a, block, alias, &table.definition)?;
             (literals, Some(sorted))
         };
         let mut name = quote_qualified(&table.name.database, &table.name.table);
@@ -89,7 +89,8 @@ impl Planner<'_> {
 fn sorted_column(
     a: &Analysis<'_>,
     block: &Block<'_>,
-    (alias, definition): (&str, &TableDefinition),
+    alias: &str,
+    definition: &TableDefinition,
 ) -> Option<(KeyLiterals, SortedColumn)> {
     let [item] = &a.queries.first()?.order_by[..] else {
         return None;

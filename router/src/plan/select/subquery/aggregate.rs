@@ -25,7 +25,8 @@ pub(crate) struct AggregateSubquery {
 /// Plans subquery `id` of a condition, if a constant of its type is equivalent.
 pub(super) fn plan<'a>(
     a: &Analysis<'a>,
-    (around, condition): (&Block<'a>, &AnalyzedExpr<'a>),
+    around: &Block<'a>,
+    condition: &AnalyzedExpr<'a>,
     id: QueryId,
 ) -> Option<AggregateSubquery> {
     let query = &a.queries[id];

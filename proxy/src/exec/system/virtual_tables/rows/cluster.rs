@@ -39,7 +39,7 @@ pub(super) fn instances(s: &Session, catalog: &Catalog) -> Rows {
         rows.extend(shard.instances().iter().map(|instance| {
             let seen = shared
                 .topology
-                .summary((catalog, &shared.directory), shard, instance);
+                .summary(catalog, &shared.directory, shard, instance);
             vec![
                 shard.name.as_str().into(),
                 instance.role.name().into(),

@@ -47,7 +47,7 @@ fn once(sql: &str, added: Option<&str>) -> Result<Option<ReopenRewrite>, &'stati
     let tables = ["t", "u", "groups"].map(|t| TableName::new("d", t));
     let added = added.map(|t| TableName::new("d", t));
     with(sql, |ctx, tokens| {
-        avoid_reopen(ctx, (sql.as_bytes(), tokens), &tables, added.as_ref())
+        avoid_reopen(ctx, sql.as_bytes(), tokens, &tables, added.as_ref())
     })
 }
 
