@@ -39,7 +39,7 @@ fn catalog() -> catalog::Catalog {
     c
 }
 
-fn bench(c: &mut Criterion) {
+fn bench(criterion: &mut Criterion) {
     let catalog = catalog();
     let text = b"SELECT c FROM sbtest1 WHERE id=4711";
     let mode = LexMode::default();
@@ -57,7 +57,7 @@ fn bench(c: &mut Criterion) {
         Rc::new(PlannedStatement::of(ctx, text, &lexed)),
         1000,
     );
-    c.bench_function("digest + plan cache hit + route", |b| {
+    criterion.bench_function("digest + plan cache hit + route", |b| {
         b.iter(|| {
             lexed
                 .read(black_box(text), mode, Flavor::default())
@@ -85,7 +85,7 @@ fn bench(c: &mut Criterion) {
             }
         });
     });
-    c.bench_function("plan without the cache", |b| {
+    criterion.bench_function("plan without the cache", |b| {
         b.iter(|| black_box(PlannedStatement::of(ctx, black_box(text), &lexed)));
     });
 }

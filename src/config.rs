@@ -262,25 +262,28 @@ fn env_value(value: &str) -> toml::Value {
     }
 }
 
-fn check(c: &Config) -> Result<()> {
-    if c.shards.is_empty() {
+fn check(config: &Config) -> Result<()> {
+    if config.shards.is_empty() {
         bail!("at least one [[shards]] entry is required");
     }
-    if c.users.is_empty() && c.meta.endpoints.is_empty() && c.admin.token_file.is_none() {
+    if config.users.is_empty()
+        && config.meta.endpoints.is_empty()
+        && config.admin.token_file.is_none()
+    {
         bail!(
             "nobody could log in: add a [[users]] entry, or set admin.token_file so that `shardctl user \
              add` can create users"
         );
     }
-    if c.history.days == 0 || c.history.disk_bytes < 16 << 20 {
+    if config.history.days == 0 || config.history.disk_bytes < 16 << 20 {
         bail!("history.days must be at least 1, and history.disk_bytes at least 16777216");
     }
-    for (i, s) in c.shards.iter().enumerate() {
-        if c.shards[..i].iter().any(|o| o.name == s.name) {
+    for (i, s) in config.shards.iter().enumerate() {
+        if config.shards[..i].iter().any(|o| o.name == s.name) {
             bail!("two shards are named {}", s.name);
         }
     }
-    for s in c.shards.iter().chain(&c.new_shards) {
+    for s in config.shards.iter().chain(&config.new_shards) {
         if s.user.is_empty() == s.manager_user.is_empty() {
             bail!(
                 "shard {}: set either user (a fixed account) or manager_user (an account that creates one \
@@ -289,33 +292,34 @@ fn check(c: &Config) -> Result<()> {
             );
         }
     }
-    if c.proxy.tls_cert.is_some() != c.proxy.tls_key.is_some() {
+    if config.proxy.tls_cert.is_some() != config.proxy.tls_key.is_some() {
         bail!("proxy.tls_cert and proxy.tls_key must be set together");
     }
-    if c.proxy.require_tls && c.proxy.tls_cert.is_none() {
+    if config.proxy.require_tls && config.proxy.tls_cert.is_none() {
         bail!("proxy.require_tls requires proxy.tls_cert and proxy.tls_key");
     }
-    if !c.proxy.proxy_protocol_networks.is_empty() && c.proxy.tls_cert.is_none() {
+    if !config.proxy.proxy_protocol_networks.is_empty() && config.proxy.tls_cert.is_none() {
         bail!(
             "proxy.proxy_protocol_networks requires proxy.tls_cert and proxy.tls_key: a load balancer \
              brings in clients from other hosts, even on a loopback address"
         );
     }
-    if c.proxy
+    if config
+        .proxy
         .name
         .as_ref()
         .is_some_and(|name| name.trim().is_empty())
     {
         bail!("proxy.name is empty; remove it to use the host name");
     }
-    c.admin.check()?;
-    if c.meta.tls_ca.is_none()
-        && let Some(e) = c.meta.endpoints.iter().find(|e| !is_loopback(e))
+    config.admin.check()?;
+    if config.meta.tls_ca.is_none()
+        && let Some(e) = config.meta.endpoints.iter().find(|e| !is_loopback(e))
     {
         bail!("meta.endpoints: {e} is not a loopback address and requires TLS: set meta.tls_ca");
     }
-    c.peers.check()?;
-    if let Some(u) = c.users.iter().find(|u| u.password.is_empty()) {
+    config.peers.check()?;
+    if let Some(u) = config.users.iter().find(|u| u.password.is_empty()) {
         bail!(
             "user {} has no password; generate the line with `shardwright hash-password`",
             u.name

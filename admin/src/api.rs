@@ -118,13 +118,13 @@ pub(crate) fn routes(
         .with_state(app)
 }
 
-fn api_error(e: MetaError) -> ApiError {
-    let status = match e {
+fn api_error(error: MetaError) -> ApiError {
+    let status = match error {
         MetaError::Rejected(Rejected::Missing(_)) => StatusCode::NOT_FOUND,
         MetaError::Rejected(_) => StatusCode::CONFLICT,
         MetaError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         MetaError::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
         MetaError::Unauthorized => StatusCode::UNAUTHORIZED,
     };
-    (status, Json(e))
+    (status, Json(error))
 }

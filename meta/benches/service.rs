@@ -174,8 +174,8 @@ fn large_state() -> State {
     }
 }
 
-async fn commits(n: &Nodes) {
-    let client = remote(&n.addresses, 0).await;
+async fn commits(nodes: &Nodes) {
+    let client = remote(&nodes.addresses, 0).await;
     let mut times = Vec::new();
     for i in 0..500 {
         let started = Instant::now();
@@ -188,7 +188,7 @@ async fn commits(n: &Nodes) {
     print_percentiles("sequential changes through one client", times);
 }
 
-async fn large_cluster(n: &Nodes) {
+async fn large_cluster(nodes: &Nodes) {
     let state = large_state();
     let sealed = meta::encoding::seal(&state).unwrap();
     println!(
@@ -209,21 +209,21 @@ async fn large_cluster(n: &Nodes) {
     print_percentiles("applying a change to this catalog in a proxy", times);
     let import = Change::Import(Box::new(state));
     let started = Instant::now();
-    n.nodes[0].submit("bench", import, None).await.unwrap();
+    nodes.nodes[0].submit("bench", import, None).await.unwrap();
     println!(
         "import of this state: {:.0} ms",
         started.elapsed().as_secs_f64() * 1e3
     );
     let mut proxies = Vec::new();
     for i in 0..PROXIES {
-        proxies.push(remote(&n.addresses, i).await);
+        proxies.push(remote(&nodes.addresses, i).await);
     }
-    let epoch = n.nodes[0].watch().borrow().epoch;
+    let epoch = nodes.nodes[0].watch().borrow().epoch;
     let mut times = Vec::new();
     for i in 0..40u16 {
         let mut watches: Vec<_> = proxies.iter().map(MetaService::watch).collect();
         let started = Instant::now();
-        n.nodes[0]
+        nodes.nodes[0]
             .submit("bench", put("shard0002", i + 1), None)
             .await
             .unwrap();
@@ -240,10 +240,10 @@ async fn large_cluster(n: &Nodes) {
     );
 }
 
-async fn failover(n: Nodes) {
-    let client = remote(&n.addresses, 1).await;
-    let leader = n.nodes[0].view().leader.unwrap();
-    let old_leader = &n.nodes[leader as usize - 1];
+async fn failover(nodes: Nodes) {
+    let client = remote(&nodes.addresses, 1).await;
+    let leader = nodes.nodes[0].view().leader.unwrap();
+    let old_leader = &nodes.nodes[leader as usize - 1];
     let epoch = client.watch().borrow().epoch;
     let started = Instant::now();
     old_leader.stop().await;
@@ -255,7 +255,7 @@ async fn failover(n: Nodes) {
     watch.wait_for(|c| c.epoch > epoch).await.unwrap();
     let seen = started.elapsed().as_secs_f64();
     println!("leader failover until a proxy sees a new change: {seen:.2} s");
-    let _ = std::fs::remove_dir_all(&n.dir);
+    let _ = std::fs::remove_dir_all(&nodes.dir);
 }
 
 fn main() {

@@ -89,14 +89,14 @@ async fn authorize(State(app): State<App>, request: Request, next: Next) -> Resp
 }
 
 /// Converts an error to an HTTP response.
-pub(crate) fn error_response(e: &MetaError) -> Response {
-    let status = match e {
+pub(crate) fn error_response(error: &MetaError) -> Response {
+    let status = match error {
         MetaError::Rejected(_) => StatusCode::CONFLICT,
         MetaError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         MetaError::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
         MetaError::Unauthorized => StatusCode::UNAUTHORIZED,
     };
-    (status, Json(e)).into_response()
+    (status, Json(error)).into_response()
 }
 
 fn respond<T: Serialize>(result: Result<T, MetaError>) -> Response {

@@ -29,14 +29,14 @@ pub(crate) struct Leases {
 
 impl Leases {
     /// Records a heartbeat.
-    pub(crate) fn renew(&mut self, r: &Renew, now: Instant) {
+    pub(crate) fn renew(&mut self, renew: &Renew, now: Instant) {
         let heartbeat = Heartbeat {
             at: now,
             // A proxy that has just started has not reached any epoch yet.
-            epoch: Some(r.epoch).filter(|e| *e > 0),
-            format: Some(r.format.max(FIRST_FORMAT)),
+            epoch: Some(renew.epoch).filter(|e| *e > 0),
+            format: Some(renew.format.max(FIRST_FORMAT)),
         };
-        self.heartbeats.insert(r.incarnation, heartbeat);
+        self.heartbeats.insert(renew.incarnation, heartbeat);
     }
 
     /// Returns the catalog format in a proxy's last heartbeat.

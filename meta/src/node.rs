@@ -210,11 +210,14 @@ impl MetaNode {
         let _ = self.0.raft.shutdown().await;
     }
 
-    fn forward_address(&self, f: &ForwardToLeader<u64, BasicNode>) -> Option<String> {
-        let node = f
+    fn forward_address(
+        &self,
+        forward_to_leader: &ForwardToLeader<u64, BasicNode>,
+    ) -> Option<String> {
+        let node = forward_to_leader
             .leader_node
             .as_ref()
-            .filter(|_| f.leader_id != Some(self.0.id));
+            .filter(|_| forward_to_leader.leader_id != Some(self.0.id));
         node.map(|n| n.addr.clone())
     }
 
@@ -252,7 +255,7 @@ impl MetaNode {
     /// safe.
     pub async fn commit_proposal(
         &self,
-        p: Proposal,
+        proposal: Proposal,
         forward: bool,
     ) -> Result<ChangeResult, MetaError> {
         let until = Instant::now() + SUBMIT_TIMEOUT;
@@ -260,7 +263,7 @@ impl MetaNode {
         let mut why = "there is no leader: a majority of the nodes is not responding".to_string();
         loop {
             let mut to = None;
-            match self.write(&p).await {
+            match self.write(&proposal).await {
                 Ok(WriteAttempt::Done(result)) => return Ok(result),
                 Ok(WriteAttempt::NotLeader(leader)) => to = leader,
                 Err(MetaError::Unavailable(e)) => {
@@ -278,7 +281,9 @@ impl MetaNode {
                     why = "this node is not the leader".to_string();
                     break;
                 }
-                let sent = self.http()?.submit(&address, &p, true, ATTEMPT_TIMEOUT);
+                let sent = self
+                    .http()?
+                    .submit(&address, &proposal, true, ATTEMPT_TIMEOUT);
                 match sent.await {
                     Ok(result) => return Ok(result),
                     Err(HttpError::Refused(MetaError::Unavailable(e))) => why = e,
@@ -381,13 +386,13 @@ impl MetaNode {
     }
 
     /// Renews a proxy's lease. Only the leader tracks leases.
-    pub async fn renew(&self, r: Renew, forward: bool) -> Result<RenewReply, MetaError> {
+    pub async fn renew(&self, renew: Renew, forward: bool) -> Result<RenewReply, MetaError> {
         // A renewal needs no consensus. Only fencing does, and that goes through the log.
         match self.last_known_leader()? {
             Some(address) if forward => {
                 let sent =
                     self.http()?
-                        .post(&address, "/v1/renew?forwarded=1", &r, ATTEMPT_TIMEOUT);
+                        .post(&address, "/v1/renew?forwarded=1", &renew, ATTEMPT_TIMEOUT);
                 Ok(sent.await?)
             }
             Some(_) => Err(MetaError::Unavailable(
@@ -396,18 +401,18 @@ impl MetaNode {
             None => {
                 // A new leader may not have applied the registration yet.
                 let applied = self.0.machine.with_state(|s| s.last_incarnation);
-                if r.incarnation > applied && self.sequence_generation().await.is_none() {
+                if renew.incarnation > applied && self.sequence_generation().await.is_none() {
                     let why = "the leader has not applied its log yet";
                     return Err(MetaError::Unavailable(why.to_string()));
                 }
                 let known = self.0.machine.with_state(|s| {
-                    let found = s.incarnations.get(&r.incarnation);
+                    let found = s.incarnations.get(&renew.incarnation);
                     found.map(|i| (lease_ms(s), i.draining))
                 });
                 let Some((lease_ms, draining)) = known else {
                     return Ok(RenewReply::Fenced);
                 };
-                self.leases().renew(&r, Instant::now());
+                self.leases().renew(&renew, Instant::now());
                 Ok(RenewReply::Leased {
                     lease_ms,
                     draining,

@@ -62,20 +62,20 @@ struct DdlExecutor<'s> {
 }
 
 impl<'s> DdlExecutor<'s> {
-    fn of(s: &'s mut Session) -> Self {
+    fn of(session: &'s mut Session) -> Self {
         Self {
-            clock: cross_shard_write::common_time(s),
-            worker: s.worker.clone(),
-            io: &s.io,
-            client: &mut s.client,
-            branches: &mut s.branches,
+            clock: cross_shard_write::common_time(session),
+            worker: session.worker.clone(),
+            io: &session.io,
+            client: &mut session.client,
+            branches: &mut session.branches,
             definer_mode: DefinerMode::NoDefiner,
             has_query: false,
             table_locks: Vec::new(),
             queued_progress: Vec::new(),
             combines_steps: true,
             lock_retries_until: None,
-            initial_catalog: s.worker.catalog(),
+            initial_catalog: session.worker.catalog(),
             planned_keys: None,
             ok: OkPacket::default(),
             notes: Diagnostics::default(),
@@ -89,11 +89,11 @@ impl<'s> DdlExecutor<'s> {
 }
 
 /// Responds with the OK packet, and stores the notes and warnings for SHOW WARNINGS.
-fn send_ok(s: &mut Session, ok: OkPacket, mut notes: Diagnostics, run: Run<'_>) -> Outcome {
-    if s.client.settings.all.get("sql_notes") == Some("0") {
+fn send_ok(session: &mut Session, ok: OkPacket, mut notes: Diagnostics, run: Run<'_>) -> Outcome {
+    if session.client.settings.all.get("sql_notes") == Some("0") {
         notes.forget_notes();
     }
-    s.ok_with_notes(ok, notes, run.more)
+    session.ok_with_notes(ok, notes, run.more)
 }
 
 impl DdlExecutor<'_> {

@@ -289,17 +289,17 @@ fn suspect(proxy: u64, contender: &Contender) -> Suspect {
     }
 }
 
-fn statement(proxy: u64, c: &Contender) -> DistributedStatement {
-    let connections = c.connections.iter().map(|c| Thread {
+fn statement(proxy: u64, contender: &Contender) -> DistributedStatement {
+    let connections = contender.connections.iter().map(|c| Thread {
         server: c.server.as_str().into(),
         id: c.thread_id.into(),
     });
     DistributedStatement {
         id: StatementId {
             proxy,
-            number: c.number,
+            number: contender.number,
         },
-        changed: c.changed,
+        changed: contender.changed,
         connections: connections.collect(),
     }
 }

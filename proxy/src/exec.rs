@@ -125,37 +125,39 @@ impl<'a> Run<'a> {
 
     /// Registers that the statement's tables are in use at the plan's catalog epoch, until the returned guard
     /// is dropped.
-    pub(crate) fn track_catalog_use(&self, s: &Session) -> EpochGuard {
-        let info = &s.client.info;
+    pub(crate) fn track_catalog_use(&self, session: &Session) -> EpochGuard {
+        let info = &session.client.info;
         let epoch = self.catalog.epoch;
         let mentions = &self.plan.mentions;
-        s.worker
+        session
+            .worker
             .in_use
             .begin(epoch, info.id, info.since_ms(), mentions)
     }
 
     /// Returns the inputs for routing.
-    pub(crate) fn route_context(&self, s: &Session) -> RouteContext<'a> {
-        let locked = s.branches.locked().count();
+    pub(crate) fn route_context(&self, session: &Session) -> RouteContext<'a> {
+        let locked = session.branches.locked().count();
         let params: &[ParamRef<'_>] = self.bound.map_or(&[], |b| &b.refs);
-        let client = &s.client;
+        let client = &session.client;
         let flags = self.plan.flags;
         let mut args = client.args(&self.plan.text_keys, self.text, &self.lexed.tokens, params);
-        args.context = client.settings.value_context(&s.worker, flags.clock);
+        args.context = client.settings.value_context(&session.worker, flags.clock);
         RouteContext {
             catalog: self.catalog,
             args,
             session: SessionFacts {
-                select_limit: s.client.settings.select_limit,
+                select_limit: session.client.settings.select_limit,
                 locked_tables: locked > 0,
                 partially_locked: locked > 0 && locked < self.catalog.shards.len(),
-                may_have_temporary: s.branches.iter().any(|b| b.pins.may_have_tables()),
+                may_have_temporary: session.branches.iter().any(|b| b.pins.may_have_tables()),
                 cursor: self.wants_cursor(),
                 rounds_as_cursor: self.bound.is_some_and(|b| b.has_declined_cursor)
-                    && s.worker.flavor.get().mariadb,
+                    && session.worker.flavor.get().mariadb,
                 prepared: self.bound.is_some(),
-                no_gap_locks: !session_state::isolation::locks_gaps(s),
-                keeps_locks: s.branches.in_transaction() || !s.client.settings.autocommit,
+                no_gap_locks: !session_state::isolation::locks_gaps(session),
+                keeps_locks: session.branches.in_transaction()
+                    || !session.client.settings.autocommit,
                 choice: PlanChoice::default(),
             },
         }
@@ -224,10 +226,10 @@ fn new_plan(
 
 /// Picks a shard for work that any shard can do. Prefers one that the session already uses, otherwise chooses
 /// by session id among those that are up.
-pub(crate) fn any_shard(s: &Session, catalog: &Catalog) -> ShardId {
+pub(crate) fn any_shard(session: &Session, catalog: &Catalog) -> ShardId {
     // Temporary tables and the effects of stored code exist only on the pinned connection. A shard that has
     // left the cluster has stale copies.
-    let mut used = s.branches.iter().filter(|b| {
+    let mut used = session.branches.iter().filter(|b| {
         catalog
             .shards
             .get(&b.shard)
@@ -239,17 +241,19 @@ pub(crate) fn any_shard(s: &Session, catalog: &Catalog) -> ShardId {
         return b.shard;
     }
     let open = catalog.open_shards();
-    let n = s.client.info.id as usize % open.clone().count().max(1);
+    let n = session.client.info.id as usize % open.clone().count().max(1);
     let mut in_order = open.clone().skip(n).chain(open.take(n)).peekable();
     let first = in_order.peek().copied().unwrap_or(ShardId(0));
-    in_order.find(|id| s.worker.is_up(*id)).unwrap_or(first)
+    in_order
+        .find(|id| session.worker.is_up(*id))
+        .unwrap_or(first)
 }
 
 /// Replaces a shard that is down, for a statement without tables: drivers send these to log in and to check
 /// connections. A session that has state on the shard keeps it and gets its error.
-fn or_any_available(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
-    if !s.worker.is_up(shard) && s.branches.iter().all(|b| b.shard != shard) {
-        any_shard(s, catalog)
+fn or_any_available(session: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
+    if !session.worker.is_up(shard) && session.branches.iter().all(|b| b.shard != shard) {
+        any_shard(session, catalog)
     } else {
         shard
     }
@@ -257,19 +261,19 @@ fn or_any_available(s: &Session, catalog: &Catalog, shard: ShardId) -> ShardId {
 
 /// Returns the shard for a statement without tables that the planner routed to `planned`.
 fn shard_without_tables(
-    s: &Session,
+    session: &Session,
     catalog: &Catalog,
-    f: &QueryPlan,
+    query: &QueryPlan,
     planned: ShardId,
 ) -> ShardId {
-    let flags = f.flags;
-    if flags.named_locks || catalog.default_shard(s.client.database.name()) != Some(planned) {
+    let flags = query.flags;
+    if flags.named_locks || catalog.default_shard(session.client.database.name()) != Some(planned) {
         return planned;
     }
     // The statement may refer to a temporary table.
-    let shard = temporary_tables_shard(s, catalog).unwrap_or(planned);
+    let shard = temporary_tables_shard(session, catalog).unwrap_or(planned);
     if flags.keeps_conditions && !flags.sequences && !flags.last_value {
-        or_any_available(s, catalog, shard)
+        or_any_available(session, catalog, shard)
     } else {
         shard
     }
@@ -277,16 +281,16 @@ fn shard_without_tables(
 
 /// Returns the current database's default shard if the session has temporary tables there. The session stays
 /// on it while the shard is being removed and other sessions start elsewhere.
-fn temporary_tables_shard(s: &Session, catalog: &Catalog) -> Option<ShardId> {
-    let database = catalog.databases.get(s.client.database.name()?)?;
+fn temporary_tables_shard(session: &Session, catalog: &Catalog) -> Option<ShardId> {
+    let database = catalog.databases.get(session.client.database.name()?)?;
     let shard = catalog.describing_shard(database.default_shard);
-    let mut on_shard = s.branches.iter().filter(|b| b.shard == shard);
+    let mut on_shard = session.branches.iter().filter(|b| b.shard == shard);
     on_shard.any(|b| b.pins.temporary_tables).then_some(shard)
 }
 
 /// Returns the session's default shard, for statements that any shard can run.
-pub(crate) fn default_shard(s: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
-    let owner = temporary_tables_shard(s, catalog);
-    let shard = owner.or_else(|| catalog.default_shard(s.client.database.name()));
+pub(crate) fn default_shard(session: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
+    let owner = temporary_tables_shard(session, catalog);
+    let shard = owner.or_else(|| catalog.default_shard(session.client.database.name()));
     shard.ok_or_else(|| router::plan::no_shards().into())
 }

@@ -38,13 +38,15 @@ use wire::resultset::ResultSet;
 
 /// Sends a result set that the proxy has built.
 pub(crate) fn send_result(
-    s: &mut Session,
+    session: &mut Session,
     set: &ResultSet<impl AsRef<[u8]>>,
     run: Run<'_>,
 ) -> Outcome {
-    let caps = s.io.capabilities;
-    let status = s.status() | run.more;
-    s.io.put_packets(|out, seq| set.encode(out, seq, caps, status, run.format()));
+    let caps = session.io.capabilities;
+    let status = session.status() | run.more;
+    session
+        .io
+        .put_packets(|out, seq| set.encode(out, seq, caps, status, run.format()));
     Outcome {
         found_rows: Some(set.rows.len() as u64),
         row_count: Some(-1),
@@ -54,7 +56,7 @@ pub(crate) fn send_result(
 
 /// Sends a result set that was built from the listings of these shards.
 fn send_listing(
-    s: &mut Session,
+    session: &mut Session,
     set: &ResultSet<impl AsRef<[u8]>>,
     shards: &[ShardId],
     run: Run<'_>,
@@ -62,7 +64,7 @@ fn send_listing(
     Outcome {
         conditions: Conditions::Cleared,
         shards: shards.into(),
-        ..send_result(s, set, run)
+        ..send_result(session, set, run)
     }
 }
 
@@ -77,13 +79,13 @@ fn decode_listing((columns, rows): TextResult) -> Result<ResultSet, ExecError> {
 
 /// Sends a result set that may be incomplete, with warnings that say what is missing.
 pub(crate) fn send_partial_result(
-    s: &mut Session,
+    session: &mut Session,
     mut set: ResultSet,
     missing: Diagnostics,
     run: Run<'_>,
 ) -> Outcome {
     set.warnings = missing.count() as u16;
-    let outcome = send_result(s, &set, run);
+    let outcome = send_result(session, &set, run);
     Outcome {
         conditions: missing.into(),
         ..outcome

@@ -22,118 +22,132 @@ use router::{Local, Plan};
 use sql::show::LocalShow;
 
 /// Checks privileges and traffic rules, then executes a planned statement.
-pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
-    run_admitted(s, run, dispatch).await
+pub(crate) async fn run(session: &mut Session, run: Run<'_>) -> ExecResult {
+    run_admitted(session, run, dispatch).await
 }
 
-async fn dispatch(s: &mut Session, run: Run<'_>) -> ExecResult {
+async fn dispatch(session: &mut Session, run: Run<'_>) -> ExecResult {
     match &run.plan.plan {
         Plan::Query(_) | Plan::Insert(_) | Plan::Temporary(_) | Plan::Refuse(_) => {
-            statement::execute(s, run).await
+            statement::execute(session, run).await
         }
         Plan::Local(plan) => match &**plan {
             // Boxed separately, so that COMMIT does not allocate the much larger future of `local`.
-            Local::Transaction(t) => Box::pin(control::run(s, t, run)).await,
-            other => Box::pin(local(s, other, run)).await,
+            Local::Transaction(t) => Box::pin(control::run(session, t, run)).await,
+            other => Box::pin(local(session, other, run)).await,
         },
-        Plan::List(list) => Box::pin(show::tables::run(s, list, run)).await,
-        Plan::Databases(shard) => Box::pin(show::databases::run(s, *shard, run)).await,
-        Plan::Variables(shard) => Box::pin(show::variables::run(s, *shard, run)).await,
+        Plan::List(list) => Box::pin(show::tables::run(session, list, run)).await,
+        Plan::Databases(shard) => Box::pin(show::databases::run(session, *shard, run)).await,
+        Plan::Variables(shard) => Box::pin(show::variables::run(session, *shard, run)).await,
         Plan::Definition(shard, table) => {
-            Box::pin(show::create_table::run(s, (*shard, table), run)).await
+            Box::pin(show::create_table::run(session, (*shard, table), run)).await
         }
-        Plan::Trigger(shard) => Box::pin(show::create_trigger::run(s, *shard, run)).await,
+        Plan::Trigger(shard) => Box::pin(show::create_trigger::run(session, *shard, run)).await,
         Plan::Routine(shard, database) => {
             Box::pin(show::create_routine::run(
-                s,
+                session,
                 *shard,
                 database.as_deref(),
                 run,
             ))
             .await
         }
-        Plan::Ddl(d) => Box::pin(ddl::dispatch::run(s, &d.ddl, run)).await,
+        Plan::Ddl(d) => Box::pin(ddl::dispatch::run(session, &d.ddl, run)).await,
     }
 }
 
-async fn flush(s: &mut Session, run: Run<'_>) -> ExecResult {
-    control::commit_all(s).await?;
+async fn flush(session: &mut Session, run: Run<'_>) -> ExecResult {
+    control::commit_all(session).await?;
     if run.has_word(b"BINARY") {
         let why = "no binary log was rotated, because each shard has its own; connect to the shard directly";
-        return Ok(s.skip_with_warning(why, run.more));
+        return Ok(session.skip_with_warning(why, run.more));
     }
     if run.has_word(b"STATUS") {
-        show::server_status::reset_counters(s).await?;
+        show::server_status::reset_counters(session).await?;
     }
-    Ok(s.ok(run.more))
+    Ok(session.ok(run.more))
 }
 
 /// Executes a statement that the proxy handles itself.
-async fn local(s: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
+async fn local(session: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
     match local {
-        Local::Comment => Ok(s.ok(run.more)),
-        Local::Flush => flush(s, run).await,
-        Local::Transaction(t) => control::run(s, t, run).await,
-        Local::Set(list) => set::run(s, list, run).await,
-        Local::SetGlobal(list) => ddl::admin::set_global::run(s, list, run).await,
-        Local::SetStatement(at) => set_statement::run(s, *at, run, self::run).await,
-        Local::ExplainOnShard(at) => explain::run(s, *at, run).await,
+        Local::Comment => Ok(session.ok(run.more)),
+        Local::Flush => flush(session, run).await,
+        Local::Transaction(t) => control::run(session, t, run).await,
+        Local::Set(list) => set::run(session, list, run).await,
+        Local::SetGlobal(list) => ddl::admin::set_global::run(session, list, run).await,
+        Local::SetStatement(at) => set_statement::run(session, *at, run, self::run).await,
+        Local::ExplainOnShard(at) => explain::run(session, *at, run).await,
         Local::Use(database) => {
-            s.use_database(database)?;
-            Ok(s.ok_with_database(run.more))
+            session.use_database(database)?;
+            Ok(session.ok_with_database(run.more))
         }
-        Local::Kill { query, target } => kill::run(s, target, *query, run).await,
+        Local::Kill { query, target } => kill::run(session, target, *query, run).await,
         Local::AccountTables(_) | Local::VirtualTables(_) | Local::ServerTables(_) => {
-            statement::execute(s, run).await
+            statement::execute(session, run).await
         }
-        Local::VirtualListing(listing) => show::virtual_tables::run(s, listing, run).await,
-        Local::LockTables(lock) => lock_tables::lock(s, lock, run).await,
-        Local::UnlockTables => lock_tables::unlock(s, run).await,
-        Local::Account(statement) => ddl::admin::account::run(s, statement, run).await,
-        Local::Rule(rule) => ddl::admin::sharding_rule::run(s, rule, run).await,
-        Local::Prepare(text) => dynamic_sql::prepare(s, text.as_deref(), run).await,
-        Local::ExecutePrepared => dynamic_sql::execute_prepared(s, run, self::run).await,
+        Local::VirtualListing(listing) => show::virtual_tables::run(session, listing, run).await,
+        Local::LockTables(lock) => lock_tables::lock(session, lock, run).await,
+        Local::UnlockTables => lock_tables::unlock(session, run).await,
+        Local::Account(statement) => ddl::admin::account::run(session, statement, run).await,
+        Local::Rule(rule) => ddl::admin::sharding_rule::run(session, rule, run).await,
+        Local::Prepare(text) => dynamic_sql::prepare(session, text.as_deref(), run).await,
+        Local::ExecutePrepared => dynamic_sql::execute_prepared(session, run, self::run).await,
         Local::ExecuteImmediate(text) => {
-            dynamic_sql::execute_immediate(s, text.as_deref(), run, self::run).await
+            dynamic_sql::execute_immediate(session, text.as_deref(), run, self::run).await
         }
-        Local::Resolve(resolve) => resolve_transaction::run(s, resolve, run).await,
-        Local::ExplainShard(at) => show::explain_shard::run(s, *at, run).await,
-        Local::GetDiagnostics(request) => get_diagnostics::run(s, request, run).await,
-        Local::Show(listing) => run_show(s, listing, run).await,
+        Local::Resolve(resolve) => resolve_transaction::run(session, resolve, run).await,
+        Local::ExplainShard(at) => show::explain_shard::run(session, *at, run).await,
+        Local::GetDiagnostics(request) => get_diagnostics::run(session, request, run).await,
+        Local::Show(listing) => run_show(session, listing, run).await,
     }
 }
 
-async fn run_show(s: &mut Session, listing: &LocalShow, run: Run<'_>) -> ExecResult {
+async fn run_show(session: &mut Session, listing: &LocalShow, run: Run<'_>) -> ExecResult {
     match listing {
-        LocalShow::Empty(listing) => Ok(show::empty_listing::run(s, *listing, run)),
-        LocalShow::Instances => Ok(show::send_result(s, &show::instances::rows(s), run)),
-        LocalShow::Shards => Ok(show::send_result(s, &show::shards::rows(s), run)),
+        LocalShow::Empty(listing) => Ok(show::empty_listing::run(session, *listing, run)),
+        LocalShow::Instances => Ok(show::send_result(
+            session,
+            &show::instances::rows(session),
+            run,
+        )),
+        LocalShow::Shards => Ok(show::send_result(
+            session,
+            &show::shards::rows(session),
+            run,
+        )),
         LocalShow::ShardedTables => {
-            let set = show::sharded_tables::rows(s, run.catalog)?;
-            Ok(show::send_result(s, &set, run))
+            let set = show::sharded_tables::rows(session, run.catalog)?;
+            Ok(show::send_result(session, &set, run))
         }
-        LocalShow::GlobalIndexes(of) => show::global_indexes::run(s, of.as_deref(), run),
-        LocalShow::ProxySessions => show::proxy_sessions::run(s, run).await,
-        LocalShow::ProcessList { full } => show::processlist::run(s, *full, run).await,
+        LocalShow::GlobalIndexes(of) => show::global_indexes::run(session, of.as_deref(), run),
+        LocalShow::ProxySessions => show::proxy_sessions::run(session, run).await,
+        LocalShow::ProcessList { full } => show::processlist::run(session, *full, run).await,
         LocalShow::Status { global, condition } => {
-            show::server_status::run(s, *global, *condition, run).await
+            show::server_status::run(session, *global, *condition, run).await
         }
-        LocalShow::ProxyStatus => Ok(show::send_result(s, &show::proxy_status::rows(s), run)),
-        LocalShow::Unsupported => Ok(show::send_result(s, &show::unsupported::rows(), run)),
-        LocalShow::TransactionStatus(gid) => show::transactions::status(s, gid, run).await,
-        LocalShow::GlobalTransactions => show::transactions::all(s, run).await,
+        LocalShow::ProxyStatus => Ok(show::send_result(
+            session,
+            &show::proxy_status::rows(session),
+            run,
+        )),
+        LocalShow::Unsupported => Ok(show::send_result(session, &show::unsupported::rows(), run)),
+        LocalShow::TransactionStatus(gid) => show::transactions::status(session, gid, run).await,
+        LocalShow::GlobalTransactions => show::transactions::all(session, run).await,
         LocalShow::ReshardJobs => {
-            let rows = show::reshard_jobs::rows(s).await?;
-            Ok(show::send_result(s, &rows, run))
+            let rows = show::reshard_jobs::rows(session).await?;
+            Ok(show::send_result(session, &rows, run))
         }
         LocalShow::DdlJobs => Ok(show::send_result(
-            s,
+            session,
             &show::ddl_jobs::rows(run.catalog),
             run,
         )),
-        LocalShow::Grants { of, using } => show::grants::run(s, of, using, run),
-        LocalShow::CreateUser(of) => show::grants::create_user(s, of, run),
-        LocalShow::FromShard { what, shard } => show::from_shard::run(s, what, shard, run).await,
-        LocalShow::Diagnostics(request) => show::diagnostics::run(s, *request, run).await,
+        LocalShow::Grants { of, using } => show::grants::run(session, of, using, run),
+        LocalShow::CreateUser(of) => show::grants::create_user(session, of, run),
+        LocalShow::FromShard { what, shard } => {
+            show::from_shard::run(session, what, shard, run).await
+        }
+        LocalShow::Diagnostics(request) => show::diagnostics::run(session, *request, run).await,
     }
 }

@@ -129,9 +129,12 @@ impl TrafficRules {
 
     /// Admits a statement, or returns the error of the rule that rejects it. The caller holds the returned
     /// guards until the statement ends.
-    pub(crate) fn admit(&self, s: &IncomingStatement<'_>) -> Result<Vec<Admitted>, ClientError> {
+    pub(crate) fn admit(
+        &self,
+        statement: &IncomingStatement<'_>,
+    ) -> Result<Vec<Admitted>, ClientError> {
         let mut admitted = Vec::new();
-        for c in self.0.iter().filter(|c| c.matches(s)) {
+        for c in self.0.iter().filter(|c| c.matches(statement)) {
             let rule = &c.rule;
             let state = &c.state;
             let refused = match (rule.concurrency_max, rule.qps_max) {
@@ -140,7 +143,7 @@ impl TrafficRules {
                     let running = state.running.fetch_add(1, Ordering::Relaxed);
                     admitted.push(Admitted(state.clone()));
                     let too_many = concurrency_max.filter(|max| running >= *max);
-                    let begun = qps_max.map(|max| (max, state.begins(s.now_ms / 1_000)));
+                    let begun = qps_max.map(|max| (max, state.begins(statement.now_ms / 1_000)));
                     let too_fast = begun.filter(|(max, n)| n > max).map(|(max, _)| max);
                     let too_many = too_many.map(Limit::Running);
                     too_many.or(too_fast.map(Limit::PerSecond))
@@ -165,15 +168,15 @@ enum Limit {
 }
 
 impl CompiledRule {
-    fn matches(&self, s: &IncomingStatement<'_>) -> bool {
+    fn matches(&self, statement: &IncomingStatement<'_>) -> bool {
         let rule = &self.rule;
         let is = |name: &Option<String>, value: &str| name.as_ref().is_none_or(|n| n == value);
-        (rule.digest.is_none() || self.digest == Some(s.digest))
-            && is(&rule.user, s.user)
-            && is(&rule.database, s.database)
+        (rule.digest.is_none() || self.digest == Some(statement.digest))
+            && is(&rule.user, statement.user)
+            && is(&rule.database, statement.database)
             && (rule.client.is_none()
-                || self.client.is_some() && self.client == address_of(&s.info.host))
-            && rule.until_ms.is_none_or(|until| s.now_ms < until)
+                || self.client.is_some() && self.client == address_of(&statement.info.host))
+            && rule.until_ms.is_none_or(|until| statement.now_ms < until)
     }
 
     fn error(&self, limit: Limit) -> ClientError {

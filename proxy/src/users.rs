@@ -285,13 +285,13 @@ impl Users {
     }
 }
 
-fn from_hex(s: &str) -> Option<Vec<u8>> {
-    if !s.is_ascii() || s.len() % 2 == 1 {
+fn from_hex(text: &str) -> Option<Vec<u8>> {
+    if !text.is_ascii() || text.len() % 2 == 1 {
         return None;
     }
-    (0..s.len())
+    (0..text.len())
         .step_by(2)
-        .map(|i| u8::from_str_radix(&s[i..i + 2], 16).ok())
+        .map(|i| u8::from_str_radix(&text[i..i + 2], 16).ok())
         .collect()
 }
 

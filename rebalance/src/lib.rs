@@ -144,8 +144,8 @@ impl ReshardError {
 }
 
 impl From<ShardError> for ReshardError {
-    fn from(e: ShardError) -> Self {
-        let code = match &e {
+    fn from(error: ShardError) -> Self {
+        let code = match &error {
             ShardError::Server { err, .. } if is_killed_by_lock_check(err.code, &err.message) => {
                 let why = ClientError::from(TransactionError::RowInDoubt);
                 return Self::in_use(why.to_string());
@@ -159,7 +159,7 @@ impl From<ShardError> for ReshardError {
             ShardError::Server { err, .. } => Some(err.code),
             ShardError::Unusable(_) => None,
         };
-        Self::with_code(e.to_string(), code)
+        Self::with_code(error.to_string(), code)
     }
 }
 

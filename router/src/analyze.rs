@@ -297,17 +297,17 @@ impl<'a> Builder<'a> {
 }
 
 /// The first clause that requires merging the rows of several shards; `None` if they can be concatenated.
-pub(crate) fn merging_clause(q: &sqlparser::ast::Query) -> Option<&'static str> {
-    let SetExpr::Select(s) = q.body.as_ref() else {
+pub(crate) fn merging_clause(query: &sqlparser::ast::Query) -> Option<&'static str> {
+    let SetExpr::Select(s) = query.body.as_ref() else {
         return Some("UNION, EXCEPT or INTERSECT");
     };
-    if q.with.is_some() {
+    if query.with.is_some() {
         return Some("WITH");
     }
-    if q.order_by.is_some() {
+    if query.order_by.is_some() {
         return Some("ORDER BY");
     }
-    if q.limit_clause.is_some() || q.fetch.is_some() {
+    if query.limit_clause.is_some() || query.fetch.is_some() {
         return Some("LIMIT");
     }
     if matches!(&s.distinct, Some(d) if *d != Distinct::All) {

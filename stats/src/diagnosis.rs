@@ -33,7 +33,7 @@ const UNIFORM_PLANS: [&str; 7] = [
 ];
 
 /// Returns the cause of a slow statement, or `None` if the evidence does not show one.
-pub fn diagnose(s: &SlowStatement) -> Option<Diagnosis> {
+pub fn diagnose(statement: &SlowStatement) -> Option<Diagnosis> {
     let rules = [
         pool_exhaustion,
         lock_wait,
@@ -43,7 +43,7 @@ pub fn diagnose(s: &SlowStatement) -> Option<Diagnosis> {
         slow_shard,
         missing_sharding_key,
     ];
-    rules.iter().find_map(|rule| rule(s))
+    rules.iter().find_map(|rule| rule(statement))
 }
 
 fn found(cause: SlowCause, finding: String, advice: impl Into<String>) -> Diagnosis {
@@ -70,10 +70,10 @@ fn execution(s: &SlowStatement) -> Option<&ObservedExecution> {
     s.evidence.as_ref().filter(executes)?.execution.as_ref()
 }
 
-fn pool_exhaustion(s: &SlowStatement) -> Option<Diagnosis> {
-    dominates(s, s.pool_wait_us).then(|| {
-        let waited = duration(s.pool_wait_us);
-        let total = duration(s.total_us);
+fn pool_exhaustion(statement: &SlowStatement) -> Option<Diagnosis> {
+    dominates(statement, statement.pool_wait_us).then(|| {
+        let waited = duration(statement.pool_wait_us);
+        let total = duration(statement.total_us);
         found(
             SlowCause::PoolExhaustion,
             format!("All pooled connections were in use: it waited {waited} of {total} for one."),
@@ -83,11 +83,15 @@ fn pool_exhaustion(s: &SlowStatement) -> Option<Diagnosis> {
     })
 }
 
-fn lock_wait(s: &SlowStatement) -> Option<Diagnosis> {
+fn lock_wait(statement: &SlowStatement) -> Option<Diagnosis> {
     let advice = "Shorten the transaction that holds the lock, or kill its session.";
-    let timed_out = s.error == Some(LOCK_WAIT_TIMEOUT);
-    let wait = s.evidence.as_ref().and_then(|e| e.wait.as_ref());
-    let Some((wait, us)) = wait.zip(s.lock_us().filter(|us| timed_out || dominates(s, *us))) else {
+    let timed_out = statement.error == Some(LOCK_WAIT_TIMEOUT);
+    let wait = statement.evidence.as_ref().and_then(|e| e.wait.as_ref());
+    let Some((wait, us)) = wait.zip(
+        statement
+            .lock_us()
+            .filter(|us| timed_out || dominates(statement, *us)),
+    ) else {
         let finding = "It failed with a lock wait timeout.".to_string();
         return timed_out.then(|| found(SlowCause::LockWait, finding, advice));
     };
@@ -121,21 +125,23 @@ fn shard_advice(shard: &str) -> String {
     format!("Check the load, disk and network of {shard}, and whether it holds more of the rows.")
 }
 
-fn unresponsive_shard(s: &SlowStatement) -> Option<Diagnosis> {
-    let e = s.evidence.as_ref()?;
+fn unresponsive_shard(statement: &SlowStatement) -> Option<Diagnosis> {
+    let e = statement.evidence.as_ref()?;
     // A statement that failed may not list its shards.
-    let is_used =
-        |shard: &&String| s.shards.is_empty() && s.error.is_some() || s.shards.contains(shard);
+    let is_used = |shard: &&String| {
+        statement.shards.is_empty() && statement.error.is_some() || statement.shards.contains(shard)
+    };
     let shard = e.unresponsive.as_ref().filter(is_used)?;
-    dominates(s, e.unresponsive_us).then(|| {
+    dominates(statement, e.unresponsive_us).then(|| {
         let finding = format!("Shard {shard} did not respond even to a trivial query.");
         found(SlowCause::SlowShard, finding, shard_advice(shard))
     })
 }
 
-fn missing_index(s: &SlowStatement) -> Option<Diagnosis> {
-    let execution = execution(s)?;
-    let used = (s.rows_sent + s.rows_changed) / s.shards.len().max(1) as u64;
+fn missing_index(statement: &SlowStatement) -> Option<Diagnosis> {
+    let execution = execution(statement)?;
+    let used =
+        (statement.rows_sent + statement.rows_changed) / statement.shards.len().max(1) as u64;
     let indexes = execution.missing_indexes.iter();
     let indexes = Vec::from_iter(indexes.filter(|i| used <= i.rows / SELECTIVE_ONE_IN));
     let first = indexes.first()?;
@@ -155,13 +161,14 @@ fn missing_index(s: &SlowStatement) -> Option<Diagnosis> {
     })
 }
 
-fn large_transfer(s: &SlowStatement) -> Option<Diagnosis> {
-    let per_second = s.bytes.saturating_mul(1_000_000) / s.total_us.max(1);
-    let is_large = s.bytes >= TRANSFER_BYTES_MIN && per_second >= TRANSFER_BYTES_PER_SECOND_MIN;
-    (is_large && s.shards.len() > 1 && !dominates(s, s.client_us)).then(|| {
-        let size = bytes(s.bytes);
-        let shards = s.shards.len();
-        let rows = count(s.rows_sent);
+fn large_transfer(statement: &SlowStatement) -> Option<Diagnosis> {
+    let per_second = statement.bytes.saturating_mul(1_000_000) / statement.total_us.max(1);
+    let is_large =
+        statement.bytes >= TRANSFER_BYTES_MIN && per_second >= TRANSFER_BYTES_PER_SECOND_MIN;
+    (is_large && statement.shards.len() > 1 && !dominates(statement, statement.client_us)).then(|| {
+        let size = bytes(statement.bytes);
+        let shards = statement.shards.len();
+        let rows = count(statement.rows_sent);
         found(
             SlowCause::LargeTransfer,
             format!("It read {size} from {shards} shards to return {rows} rows."),
@@ -171,20 +178,20 @@ fn large_transfer(s: &SlowStatement) -> Option<Diagnosis> {
     })
 }
 
-fn slow_shard(s: &SlowStatement) -> Option<Diagnosis> {
-    let slowest = s.waits.first()?;
-    let next = s.waits.iter().find(|t| t.shard != slowest.shard)?;
-    let is_comparable = !slowest.step.is_empty() || has_uniform_plan(s);
+fn slow_shard(statement: &SlowStatement) -> Option<Diagnosis> {
+    let slowest = statement.waits.first()?;
+    let next = statement.waits.iter().find(|t| t.shard != slowest.shard)?;
+    let is_comparable = !slowest.step.is_empty() || has_uniform_plan(statement);
     let stands_out = slowest.waited_us >= next.waited_us.saturating_mul(SLOW_SHARD_FACTOR);
     // A lock wait looks the same, but a plain read has none.
-    let is_plain_read = s
+    let is_plain_read = statement
         .plan
         .iter()
         .any(|(item, value)| item == "access" && value == "read");
-    if !is_plain_read || s.evidence.is_some() {
-        execution(s)?;
+    if !is_plain_read || statement.evidence.is_some() {
+        execution(statement)?;
     }
-    (is_comparable && stands_out && dominates(s, slowest.waited_us)).then(|| {
+    (is_comparable && stands_out && dominates(statement, slowest.waited_us)).then(|| {
         let slow = duration(slowest.waited_us);
         let others = duration(next.waited_us);
         let finding = format!("Shard {slowest} took {slow}, and no other more than {others}.");
@@ -192,10 +199,10 @@ fn slow_shard(s: &SlowStatement) -> Option<Diagnosis> {
     })
 }
 
-fn missing_sharding_key(s: &SlowStatement) -> Option<Diagnosis> {
-    let (table, key) = execution(s)?.unused_key.as_ref()?;
-    let shards = s.shards.len();
-    (shards > 1 && has_uniform_plan(s)).then(|| {
+fn missing_sharding_key(statement: &SlowStatement) -> Option<Diagnosis> {
+    let (table, key) = execution(statement)?.unused_key.as_ref()?;
+    let shards = statement.shards.len();
+    (shards > 1 && has_uniform_plan(statement)).then(|| {
         found(
             SlowCause::MissingShardingKey,
             format!("It ran on {shards} shards, because it does not filter {table} by {key}."),

@@ -63,17 +63,17 @@ struct Counters {
 }
 
 impl Counters {
-    fn add(&mut self, m: &Measurement<'_>) {
-        self.totals.add(m);
-        self.latency.add(m.total_us);
-        for &(shard, us) in m.shards {
+    fn add(&mut self, measurement: &Measurement<'_>) {
+        self.totals.add(measurement);
+        self.latency.add(measurement.total_us);
+        for &(shard, us) in measurement.shards {
             self.shards.add(|s| *s == shard, || shard, us, SHARDS_MAX);
         }
-        let user = m.user;
-        let us = m.total_us;
+        let user = measurement.user;
+        let us = measurement.total_us;
         self.users
             .add(|u| **u == *user, || user.into(), us, USERS_MAX);
-        if let Some(cause) = m.cause {
+        if let Some(cause) = measurement.cause {
             *self.causes.entry(cause).or_default() += 1;
         }
     }
@@ -134,21 +134,21 @@ impl DigestTable {
     }
 
     /// Counts a statement.
-    pub fn add(&mut self, digest: &Rc<Digest>, m: &Measurement<'_>) {
+    pub fn add(&mut self, digest: &Rc<Digest>, measurement: &Measurement<'_>) {
         let index = digest.index.get() as usize;
         if let Some(entry) = self.entries.get_mut(index)
             && entry.digest.id == digest.id
         {
-            return entry.counters.add(m);
+            return entry.counters.add(measurement);
         }
-        match self.find_or_insert(digest, m.total_us) {
+        match self.find_or_insert(digest, measurement.total_us) {
             Some(index) => {
                 digest.index.set(index as u32);
                 if let Some(entry) = self.entries.get_mut(index) {
-                    entry.counters.add(m);
+                    entry.counters.add(measurement);
                 }
             }
-            None => self.others.add(m),
+            None => self.others.add(measurement),
         }
     }
 

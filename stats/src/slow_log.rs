@@ -27,72 +27,74 @@ fn waits(s: &SlowStatement) -> String {
 }
 
 /// Formats a statement as an entry of the MySQL slow query log.
-pub fn mysql(s: &SlowStatement) -> String {
-    let user = sanitize(&s.user);
-    let host = sanitize(&s.host);
+pub fn mysql(statement: &SlowStatement) -> String {
+    let user = sanitize(&statement.user);
+    let host = sanitize(&statement.host);
     // A figure that was not measured is omitted.
-    let lock = s
+    let lock = statement
         .lock_us()
         .map(|us| format!("  Lock_time: {}", seconds(us)));
-    let examined = s.rows_examined().map(|n| format!("  Rows_examined: {n}"));
+    let examined = statement
+        .rows_examined()
+        .map(|n| format!("  Rows_examined: {n}"));
     let mut out = format!(
         "# Time: {}\n# User@Host: {user}[{user}] @  [{host}]  Id: {}\n\
          # Query_time: {}{}  Rows_sent: {}{}  Rows_affected: {}  Bytes_sent: {}\n",
-        UtcTimestamp(s.at_ms),
-        s.session,
-        seconds(s.total_us),
+        UtcTimestamp(statement.at_ms),
+        statement.session,
+        seconds(statement.total_us),
         lock.unwrap_or_default(),
-        s.rows_sent,
+        statement.rows_sent,
         examined.unwrap_or_default(),
-        s.rows_changed,
-        s.bytes,
+        statement.rows_changed,
+        statement.bytes,
     );
     // Writing to a String cannot fail.
     let _ = write!(
         out,
         "# Wait_time: {}  Shards_time: {}  Merge_time: {}  Client_time: {}  Shards: {}",
-        seconds(s.wait_us),
-        seconds(s.shards_us()),
-        seconds(s.merge_us),
-        seconds(s.client_us),
-        if s.shards.is_empty() {
+        seconds(statement.wait_us),
+        seconds(statement.shards_us()),
+        seconds(statement.merge_us),
+        seconds(statement.client_us),
+        if statement.shards.is_empty() {
             "-".to_string()
         } else {
-            sanitize(&s.shards.join(","))
+            sanitize(&statement.shards.join(","))
         },
     );
-    if s.waits.len() > 1 {
-        let _ = write!(out, "  Waited_for: {}", waits(s));
+    if statement.waits.len() > 1 {
+        let _ = write!(out, "  Waited_for: {}", waits(statement));
     }
-    if let Some(code) = s.error {
+    if let Some(code) = statement.error {
         let _ = write!(out, "  Last_errno: {code}");
     }
-    if s.diagnosis.is_some() {
-        let _ = write!(out, "  Cause: {}", sanitize(s.cause_name()));
+    if statement.diagnosis.is_some() {
+        let _ = write!(out, "  Cause: {}", sanitize(statement.cause_name()));
     }
-    if let Some(digest) = s.digest {
+    if let Some(digest) = statement.digest {
         let _ = write!(out, "  Digest: {digest}");
     }
-    if let Some(gid) = &s.transaction {
+    if let Some(gid) = &statement.transaction {
         let _ = write!(out, "  Gid: {}", sanitize(gid));
     }
     out.push('\n');
-    if !s.database.is_empty() {
-        let _ = writeln!(out, "use {};", sanitize(&s.database));
+    if !statement.database.is_empty() {
+        let _ = writeln!(out, "use {};", sanitize(&statement.database));
     }
     // Remove newlines, so that no line of the SQL can be mistaken for a header.
-    let text = s.text.trim_end_matches([';', ' ', '\n']);
+    let text = statement.text.trim_end_matches([';', ' ', '\n']);
     let text = text.replace(|c: char| c.is_control() && c != '\t', " ");
-    let _ = writeln!(out, "SET timestamp={};\n{text};", s.at_ms / 1_000);
+    let _ = writeln!(out, "SET timestamp={};\n{text};", statement.at_ms / 1_000);
     out
 }
 
 /// Formats a statement, including the final newline.
-pub fn lines(s: &SlowStatement, format: SlowLogFormat) -> String {
+pub fn lines(statement: &SlowStatement, format: SlowLogFormat) -> String {
     match format {
-        SlowLogFormat::Mysql => mysql(s),
+        SlowLogFormat::Mysql => mysql(statement),
         SlowLogFormat::Json => {
-            let line = serde_json::to_string(s).unwrap_or_default();
+            let line = serde_json::to_string(statement).unwrap_or_default();
             line + "\n"
         }
     }

@@ -87,24 +87,24 @@ pub struct StatementTotals {
 
 impl StatementTotals {
     /// Counts one statement.
-    pub fn add(&mut self, m: &Measurement<'_>) {
+    pub fn add(&mut self, measurement: &Measurement<'_>) {
         let one = StatementTotals {
             count: 1,
-            errors: m.error.is_some().into(),
-            slow: m.is_slow.into(),
-            last_error: m.error.unwrap_or_default(),
-            rows_sent: m.rows_sent,
-            rows_changed: m.rows_changed,
-            bytes: m.bytes,
-            total_us: m.total_us,
-            wait_us: m.wait_us,
-            client_us: m.client_us,
-            merge_us: m.merge_us,
-            min_us: m.total_us,
-            max_us: m.total_us,
-            shards: m.shards.len() as u64,
-            first_ms: m.at_ms,
-            last_ms: m.at_ms,
+            errors: measurement.error.is_some().into(),
+            slow: measurement.is_slow.into(),
+            last_error: measurement.error.unwrap_or_default(),
+            rows_sent: measurement.rows_sent,
+            rows_changed: measurement.rows_changed,
+            bytes: measurement.bytes,
+            total_us: measurement.total_us,
+            wait_us: measurement.wait_us,
+            client_us: measurement.client_us,
+            merge_us: measurement.merge_us,
+            min_us: measurement.total_us,
+            max_us: measurement.total_us,
+            shards: measurement.shards.len() as u64,
+            first_ms: measurement.at_ms,
+            last_ms: measurement.at_ms,
         };
         self.merge(&one);
     }

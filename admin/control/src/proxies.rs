@@ -101,17 +101,17 @@ pub(crate) fn unreachable_proxies<T>(replies: &PeerReplies<T>) -> Vec<Unreachabl
     replies.per_proxy.iter().filter_map(unreachable).collect()
 }
 
-fn session(proxy: &str, s: SessionView) -> ClientSession {
+fn session(proxy: &str, session_view: SessionView) -> ClientSession {
     ClientSession {
         proxy: proxy.to_string(),
-        id: s.id,
-        user: s.user,
-        host: s.host,
-        database: s.database,
-        command: s.command,
-        seconds: s.seconds,
-        statement: s.statement,
-        in_transaction: s.in_transaction,
-        pins: s.pins,
+        id: session_view.id,
+        user: session_view.user,
+        host: session_view.host,
+        database: session_view.database,
+        command: session_view.command,
+        seconds: session_view.seconds,
+        statement: session_view.statement,
+        in_transaction: session_view.in_transaction,
+        pins: session_view.pins,
     }
 }

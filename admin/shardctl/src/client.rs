@@ -34,12 +34,12 @@ pub(crate) struct Client {
     pub(crate) format: Format,
 }
 
-fn to_cli_error(e: HttpError, has_tls: bool) -> CliError {
-    let code = match &e {
+fn to_cli_error(error: HttpError, has_tls: bool) -> CliError {
+    let code = match &error {
         HttpError::NoResponse { .. } | HttpError::Refused(MetaError::Unknown(_)) => 3,
         _ => 1,
     };
-    let text = match e {
+    let text = match error {
         HttpError::NotSent { at, why } => format!(
             "cannot reach the admin port at {at}: {why}. Check that the proxy is running and that \
              --endpoint is correct"

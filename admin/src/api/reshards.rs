@@ -59,23 +59,27 @@ pub(crate) fn reshards(state: &MetaState) -> Vec<ReshardView> {
     all.map(|(id, r)| view(state, *id, r)).collect()
 }
 
-fn view(state: &MetaState, id: JobId, r: &Reshard) -> ReshardView {
+fn view(state: &MetaState, id: JobId, reshard: &Reshard) -> ReshardView {
     let progress = state.reshards.get(&id).cloned().unwrap_or_default();
-    let driver = state.incarnations.get(&r.driver);
+    let driver = state.incarnations.get(&reshard.driver);
     ReshardView {
         job: id.0,
-        text: r.spec.text.clone(),
-        phase: r.phase.name().to_string(),
+        text: reshard.spec.text.clone(),
+        phase: reshard.phase.name().to_string(),
         // The driver reports its stage only periodically; small tables move before the first report.
-        stage: match (progress.stage.is_empty(), r.driver, r.phase.is_cut_over()) {
+        stage: match (
+            progress.stage.is_empty(),
+            reshard.driver,
+            reshard.phase.is_cut_over(),
+        ) {
             (false, ..) => progress.stage,
             (true, _, true) => "done; the rollback window is open".to_string(),
             (true, 0, false) => "waiting for a proxy to claim the job".to_string(),
             (true, _, false) => "preparing".to_string(),
         },
-        adds_shard: !r.spec.joins.is_empty(),
-        goal: r.spec.goal,
-        limits: r.spec.limits.clone(),
+        adds_shard: !reshard.spec.joins.is_empty(),
+        goal: reshard.spec.goal,
+        limits: reshard.spec.limits.clone(),
         driver: driver.map(|i| i.name.clone()).unwrap_or_default(),
         tables: progress.tables,
         rows_per_second: progress.rows_per_second,

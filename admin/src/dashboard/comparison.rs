@@ -63,20 +63,20 @@ fn figures(both: [&StatementStats; 2]) -> [[String; 2]; 3] {
     ]
 }
 
-fn regression(r: &Regression<'_>) -> RegressionRow {
-    let before = &r.before.stats;
-    let after = &r.after.stats;
+fn regression(regression: &Regression<'_>) -> RegressionRow {
+    let before = &regression.before.stats;
+    let after = &regression.after.stats;
     RegressionRow {
-        id: r.after.id.to_string(),
-        text: formatting::shorten(&r.after.text, TEXT_CHARS_MAX),
-        database: r.after.database.clone(),
+        id: regression.after.id.to_string(),
+        text: formatting::shorten(&regression.after.text, TEXT_CHARS_MAX),
+        database: regression.after.database.clone(),
         causes: after
             .main_causes()
             .iter()
             .map(|(cause, _)| cause.name())
             .collect(),
         factor: formatting::average(after.totals.mean_us(), before.totals.mean_us()),
-        added: formatting::duration(r.added_us),
+        added: formatting::duration(regression.added_us),
         figures: figures([before, after]),
     }
 }

@@ -54,24 +54,24 @@ pub(super) fn rows(list: &SessionList, seconds: u64) -> Vec<Row> {
     chosen.into_iter().take(ROWS_MAX).map(row).collect()
 }
 
-fn row(s: &ClientSession) -> Row {
+fn row(session: &ClientSession) -> Row {
     let mut state = Vec::new();
-    if s.in_transaction {
+    if session.in_transaction {
         state.push("in transaction");
     }
-    if !s.pins.is_empty() {
-        state.push(&s.pins);
+    if !session.pins.is_empty() {
+        state.push(&session.pins);
     }
     Row {
-        id: s.id,
-        proxy: s.proxy.clone(),
-        user: s.user.clone(),
-        host: s.host.clone(),
-        database: s.database.clone(),
-        statement: s.statement.clone().unwrap_or_default(),
-        time: formatting::span(s.seconds),
+        id: session.id,
+        proxy: session.proxy.clone(),
+        user: session.user.clone(),
+        host: session.host.clone(),
+        database: session.database.clone(),
+        statement: session.statement.clone().unwrap_or_default(),
+        time: formatting::span(session.seconds),
         state: state.join(", "),
-        runs: s.statement.is_some(),
+        runs: session.statement.is_some(),
     }
 }
 

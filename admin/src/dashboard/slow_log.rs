@@ -31,27 +31,31 @@ pub(super) struct Execution {
     pub(super) sampled: Option<ObservedExecution>,
 }
 
-fn figures(s: &SlowStatement) -> String {
-    let lock_us = s.lock_us().unwrap_or(0);
+fn figures(statement: &SlowStatement) -> String {
+    let lock_us = statement.lock_us().unwrap_or(0);
     let parts = [
-        (s.wait_us, "connection wait"),
+        (statement.wait_us, "connection wait"),
         (lock_us, "lock wait"),
-        (s.shards_us() - lock_us, "on shards"),
-        (s.merge_us, "merging"),
-        (s.client_us, "sending to client"),
+        (statement.shards_us() - lock_us, "on shards"),
+        (statement.merge_us, "merging"),
+        (statement.client_us, "sending to client"),
     ];
     let parts = parts.iter().filter(|(us, _)| *us > 0);
     let mut parts =
         Vec::from_iter(parts.map(|(us, what)| format!("{} {what}", formatting::duration(*us))));
     parts.push(format!(
         "{} rows",
-        formatting::count(s.rows_sent + s.rows_changed)
+        formatting::count(statement.rows_sent + statement.rows_changed)
     ));
     parts.extend(
-        s.rows_examined()
+        statement
+            .rows_examined()
             .map(|n| format!("at least {} rows examined", formatting::count(n))),
     );
-    parts.push(format!("{} from the shards", formatting::bytes(s.bytes)));
+    parts.push(format!(
+        "{} from the shards",
+        formatting::bytes(statement.bytes)
+    ));
     parts.join(" · ")
 }
 

@@ -135,13 +135,14 @@ impl FilterParams {
         DigestOrder::ALL[at.unwrap_or(0)]
     }
 
-    fn matches(&self, d: &DigestView) -> bool {
-        d.text
+    fn matches(&self, digest_view: &DigestView) -> bool {
+        digest_view
+            .text
             .to_lowercase()
             .contains(&self.text.trim().to_lowercase())
-            && (self.database.is_empty() || d.database == self.database.trim())
-            && (self.user.is_empty() || d.stats.users.contains_key(self.user.trim()))
-            && (self.shard.is_empty() || d.stats.shards.contains_key(self.shard.trim()))
+            && (self.database.is_empty() || digest_view.database == self.database.trim())
+            && (self.user.is_empty() || digest_view.stats.users.contains_key(self.user.trim()))
+            && (self.shard.is_empty() || digest_view.stats.shards.contains_key(self.shard.trim()))
     }
 }
 

@@ -105,20 +105,20 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     })
 }
 
-fn proxy(p: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
-    let heartbeat_age = p.silent_ms.filter(|ms| *ms > HEARTBEAT_AGE_MAX_MS);
-    let state = match (heartbeat_age, p.draining, p.epoch) {
+fn proxy(proxy_view: &ProxyView, epoch: u64, sessions: String) -> ProxyRow {
+    let heartbeat_age = proxy_view.silent_ms.filter(|ms| *ms > HEARTBEAT_AGE_MAX_MS);
+    let state = match (heartbeat_age, proxy_view.draining, proxy_view.epoch) {
         (Some(ms), ..) => format!("no heartbeat for {}", formatting::span(ms / 1_000)),
-        (None, true, _) if p.resharding_worker => "resharding worker".to_string(),
+        (None, true, _) if proxy_view.resharding_worker => "resharding worker".to_string(),
         (None, true, _) => "drained".to_string(),
         (None, false, Some(own)) if own < epoch => format!("still at epoch {own}"),
         _ => "serving".to_string(),
     };
     ProxyRow {
-        name: p.name.clone(),
-        address: p.address.clone(),
-        version: p.version.clone(),
-        since: formatting::ago(p.since_ms, now_ms()),
+        name: proxy_view.name.clone(),
+        address: proxy_view.address.clone(),
+        version: proxy_view.version.clone(),
+        since: formatting::ago(proxy_view.since_ms, now_ms()),
         sessions,
         is_healthy: heartbeat_age.is_none(),
         state,

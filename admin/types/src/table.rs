@@ -90,18 +90,18 @@ fn interval_text(interval: &PartitionInterval) -> String {
 
 impl TableView {
     /// Builds the view of a catalog table.
-    pub fn new(catalog: &Catalog, t: &Table) -> Self {
-        let shards = match &t.placement {
+    pub fn new(catalog: &Catalog, table: &Table) -> Self {
+        let shards = match &table.placement {
             Placement::Single(s) | Placement::View(s) => vec![*s],
             Placement::Reference => catalog.shard_ids(),
             Placement::Sharded(s) => s.shards().to_vec(),
         };
-        let sharding = t.sharding();
+        let sharding = table.sharding();
         let partitions = sharding.map_or(&[][..], |s| s.group.partitions());
         TableView {
-            database: t.name.database.clone(),
-            table: t.name.table.clone(),
-            kind: t.placement.kind().to_string(),
+            database: table.name.database.clone(),
+            table: table.name.table.clone(),
+            kind: table.placement.kind().to_string(),
             key: sharding.map_or(Vec::new(), |s| {
                 s.key.iter().map(|k| k.name.clone()).collect()
             }),
@@ -110,15 +110,15 @@ impl TableView {
                 .map(|s| catalog.shard_name(*s).to_string())
                 .collect(),
             group: sharding.map(|s| s.group.id.0),
-            id: t.id.0,
-            columns: t.definition.visible_names(),
-            auto_increment: t.auto_increment.as_ref().map(|a| a.column.clone()),
+            id: table.id.0,
+            columns: table.definition.visible_names(),
+            auto_increment: table.auto_increment.as_ref().map(|a| a.column.clone()),
             partitions: Vec::from_iter(partitions.iter().map(|p| PartitionView {
                 name: p.name.clone(),
                 keys: keys_text(&p.bounds),
                 shard: catalog.shard_name(p.shard).to_string(),
             })),
-            interval: t.options.interval.as_ref().map(interval_text),
+            interval: table.options.interval.as_ref().map(interval_text),
         }
     }
 }

@@ -215,18 +215,18 @@ impl EventReader {
 }
 
 /// Decodes an Intvar (5) or Rand event.
-fn assignments(kind: u8, mut r: Reader<'_>) -> Result<String, Malformed> {
+fn assignments(kind: u8, mut reader: Reader<'_>) -> Result<String, Malformed> {
     if kind != 5 {
         return Ok(format!(
             "rand_seed1 = {}, rand_seed2 = {}",
-            r.u64("seed")?,
-            r.u64("seed")?
+            reader.u64("seed")?,
+            reader.u64("seed")?
         ));
     }
-    let name = if r.u8("variable")? == 1 {
+    let name = if reader.u8("variable")? == 1 {
         "last_insert_id"
     } else {
         "insert_id"
     };
-    Ok(format!("{name} = {}", r.u64("value")?))
+    Ok(format!("{name} = {}", reader.u64("value")?))
 }

@@ -73,45 +73,52 @@ pub(crate) struct StoredCatalog {
 impl TryFrom<StoredCatalog> for Catalog {
     type Error = Rejected;
 
-    fn try_from(s: StoredCatalog) -> Result<Catalog, Rejected> {
-        if s.format > LATEST_FORMAT {
-            let why = too_old("this version", LATEST_FORMAT, s.format);
+    fn try_from(stored_catalog: StoredCatalog) -> Result<Catalog, Rejected> {
+        if stored_catalog.format > LATEST_FORMAT {
+            let why = too_old("this version", LATEST_FORMAT, stored_catalog.format);
             return Err(Rejected::Invalid(why));
         }
-        let groups = s.groups.into_iter().map(|g| (g.id, Arc::new(g)));
+        let groups = stored_catalog
+            .groups
+            .into_iter()
+            .map(|g| (g.id, Arc::new(g)));
         let mut catalog = Catalog {
-            epoch: s.epoch,
-            last_id: s.last_id,
-            shards: s.shards,
-            databases: s.databases,
+            epoch: stored_catalog.epoch,
+            last_id: stored_catalog.last_id,
+            shards: stored_catalog.shards,
+            databases: stored_catalog.databases,
             groups: Arc::new(groups.collect()),
             tables: Arc::default(),
-            rules: s.rules.into_iter().collect(),
-            foreign_key_rules: s.foreign_key_rules.into_iter().collect(),
+            rules: stored_catalog.rules.into_iter().collect(),
+            foreign_key_rules: stored_catalog.foreign_key_rules.into_iter().collect(),
             routines: Arc::default(),
-            jobs: s.jobs,
-            joining: s.joining,
-            external_servers: s.external_servers,
-            removed_shards: s.removed_shards,
-            reshards: s.reshards.into_iter().map(|(n, r)| (n, r.into())).collect(),
-            moved: Arc::new(s.moved),
-            users: Arc::new(s.users),
-            traffic: Arc::new(s.traffic),
-            silences: Arc::new(s.silences),
-            cluster: s.cluster,
-            globals: Arc::new(s.globals),
-            lower_case_names: s.lower_case_names,
-            settings: s.settings,
-            failover_leader: s.failover_leader,
-            evacuated_zones: s.evacuated_zones,
-            backups: s.backups,
-            administrators: Arc::new(s.administrators),
-            format: s.format,
+            jobs: stored_catalog.jobs,
+            joining: stored_catalog.joining,
+            external_servers: stored_catalog.external_servers,
+            removed_shards: stored_catalog.removed_shards,
+            reshards: stored_catalog
+                .reshards
+                .into_iter()
+                .map(|(n, r)| (n, r.into()))
+                .collect(),
+            moved: Arc::new(stored_catalog.moved),
+            users: Arc::new(stored_catalog.users),
+            traffic: Arc::new(stored_catalog.traffic),
+            silences: Arc::new(stored_catalog.silences),
+            cluster: stored_catalog.cluster,
+            globals: Arc::new(stored_catalog.globals),
+            lower_case_names: stored_catalog.lower_case_names,
+            settings: stored_catalog.settings,
+            failover_leader: stored_catalog.failover_leader,
+            evacuated_zones: stored_catalog.evacuated_zones,
+            backups: stored_catalog.backups,
+            administrators: Arc::new(stored_catalog.administrators),
+            format: stored_catalog.format,
         };
-        catalog.put_routines(s.routines);
+        catalog.put_routines(stored_catalog.routines);
         // Share equal definitions, which are common when each tenant has its own database.
         let mut definitions: HashSet<Arc<TableDefinition>> = HashSet::new();
-        for mut table in s.tables {
+        for mut table in stored_catalog.tables {
             let name = table.name.clone();
             match definitions.get(&table.definition) {
                 Some(known) => table.definition = known.clone(),

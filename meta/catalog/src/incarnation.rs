@@ -109,39 +109,40 @@ impl State {
     /// process must be gone, because the new one has bound the address.
     pub(crate) fn register(
         &mut self,
-        r: &Registration,
+        registration: &Registration,
         at_ms: u64,
     ) -> Result<ChangeResult, Rejected> {
-        let supported = r.format.max(FIRST_FORMAT);
+        let supported = registration.format.max(FIRST_FORMAT);
         let format = self.catalog.current_format();
         if supported < format {
-            let proxy = format!("proxy {}", r.name);
+            let proxy = format!("proxy {}", registration.name);
             return Err(Rejected::Invalid(too_old(&proxy, supported, format)));
         }
-        let is_same_proxy = |i: &Incarnation| (&i.name, &i.address) == (&r.name, &r.address);
+        let is_same_proxy =
+            |i: &Incarnation| (&i.name, &i.address) == (&registration.name, &registration.address);
         let own = self.incarnations.values().find(|i| is_same_proxy(i));
-        let own = own.map_or(r.number, |i| i.number);
+        let own = own.map_or(registration.number, |i| i.number);
         self.incarnations.retain(|_, i| !is_same_proxy(i));
-        let number = match r.peer {
+        let number = match registration.peer {
             Some(_) => self.allocate_number(own),
             None => 0,
         };
         self.last_incarnation += 1;
         let new = Incarnation {
-            name: r.name.clone(),
-            address: r.address.clone(),
-            version: r.version.clone(),
+            name: registration.name.clone(),
+            address: registration.address.clone(),
+            version: registration.version.clone(),
             since_ms: at_ms,
-            draining: r.resharding_worker,
-            peer: r.peer.clone(),
+            draining: registration.resharding_worker,
+            peer: registration.peer.clone(),
             number,
-            resharding_worker: r.resharding_worker,
-            format: r.format,
+            resharding_worker: registration.resharding_worker,
+            format: registration.format,
         };
         let incarnation = self.last_incarnation;
         self.incarnations.insert(incarnation, new);
         let epoch = self.catalog.epoch;
-        Ok(match r.peer {
+        Ok(match registration.peer {
             None => ChangeResult::Incarnation(incarnation),
             Some(_) => ChangeResult::Registered {
                 incarnation,
@@ -168,14 +169,14 @@ impl State {
     }
 
     /// Removes an incarnation, and releases its number if it shut down cleanly.
-    pub(crate) fn fence(&mut self, f: &Fence) -> Result<(), Rejected> {
-        let removed = self.incarnations.remove(&f.incarnation);
-        let missing = || Rejected::Missing(format!("incarnation {}", f.incarnation));
+    pub(crate) fn fence(&mut self, fence: &Fence) -> Result<(), Rejected> {
+        let removed = self.incarnations.remove(&fence.incarnation);
+        let missing = || Rejected::Missing(format!("incarnation {}", fence.incarnation));
         let removed = removed.ok_or_else(missing)?;
-        if !f.has_ended {
-            self.holders.revoke(f.incarnation);
+        if !fence.has_ended {
+            self.holders.revoke(fence.incarnation);
         }
-        if f.has_ended && removed.number != 0 {
+        if fence.has_ended && removed.number != 0 {
             self.released_numbers.insert(removed.number);
         }
         Ok(())
@@ -223,8 +224,8 @@ mod tests {
     }
 
     /// Returns the incarnation and the proxy number.
-    fn register(s: &mut State, r: &Registration) -> (u64, u16) {
-        match s.register(r, 0).unwrap() {
+    fn register(state: &mut State, registration: &Registration) -> (u64, u16) {
+        match state.register(registration, 0).unwrap() {
             ChangeResult::Registered {
                 incarnation,
                 number,

@@ -342,8 +342,8 @@ impl Job {
 }
 
 impl From<&ShardProgress> for ImportCheck {
-    fn from(p: &ShardProgress) -> Self {
-        match p {
+    fn from(progress: &ShardProgress) -> Self {
+        match progress {
             ShardProgress::Done => ImportCheck::Verified,
             ShardProgress::Pending | ShardProgress::Sent { .. } | ShardProgress::Failed(_) => {
                 ImportCheck::Pending

@@ -302,12 +302,12 @@ impl KeyType {
         usage == KeyUsage::Store || digits <= EXACT_DOUBLE_DIGITS
     }
 
-    /// Converts a date or datetime to a key value. For a TIMESTAMP, `d` is in UTC.
-    pub fn from_datetime(&self, d: DateTime) -> Result<KeyValue, Unroutable> {
+    /// Converts a date or datetime to a key value. For a TIMESTAMP, `date_time` is in UTC.
+    pub fn from_datetime(&self, date_time: DateTime) -> Result<KeyValue, Unroutable> {
         match (self, self.fractional_digits()) {
-            (KeyType::Date, _) if d.micros == 0 => Ok(KeyValue::Time(d)),
+            (KeyType::Date, _) if date_time.micros == 0 => Ok(KeyValue::Time(date_time)),
             (KeyType::Date, _) => Err(Unroutable("it has a time part and the column has none")),
-            (_, Some(fsp)) if d.fits(fsp) => Ok(KeyValue::Time(d)),
+            (_, Some(fsp)) if date_time.fits(fsp) => Ok(KeyValue::Time(date_time)),
             (_, Some(_)) => Err(Unroutable("it has more fractional digits than the column")),
             (_, None) => Err(TYPE_MISMATCH),
         }
@@ -428,10 +428,10 @@ fn without_zero_fraction(text: &str) -> &str {
     }
 }
 
-/// Returns true if `t` is a decimal as a server prints it: no leading zeros, a digit before the point, and no
+/// Returns true if `text` is a decimal as a server prints it: no leading zeros, a digit before the point, and no
 /// -0.
-fn is_printed_decimal(t: &str) -> bool {
-    let digits = t.strip_prefix('-').unwrap_or(t);
+fn is_printed_decimal(text: &str) -> bool {
+    let digits = text.strip_prefix('-').unwrap_or(text);
     let (whole, frac) = digits.split_once('.').unwrap_or((digits, "0"));
     let are_digits = |s: &str| !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit());
     let is_zero = digits.bytes().all(|b| matches!(b, b'0' | b'.'));
@@ -440,7 +440,7 @@ fn is_printed_decimal(t: &str) -> bool {
         // A server truncates digits beyond the maximum precision of DECIMAL.
         && whole.len() + frac.len() <= 65
         && (whole == "0" || !whole.starts_with('0'))
-        && !(is_zero && t.starts_with('-'))
+        && !(is_zero && text.starts_with('-'))
 }
 
 /// A buffer for the canonical text of a key. Short keys need no allocation.

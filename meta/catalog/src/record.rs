@@ -70,29 +70,29 @@ impl PlacementRecord {
 }
 
 impl From<&Sharding> for ShardingRecord {
-    fn from(s: &Sharding) -> Self {
+    fn from(sharding: &Sharding) -> Self {
         ShardingRecord {
-            key: s.key.clone(),
-            function: Some(s.group.function()),
-            group: s.group.id,
+            key: sharding.key.clone(),
+            function: Some(sharding.group.function()),
+            group: sharding.group.id,
         }
     }
 }
 
 impl From<&Table> for TableRecord {
-    fn from(t: &Table) -> Self {
+    fn from(table: &Table) -> Self {
         TableRecord {
-            id: t.id,
-            name: t.name.clone(),
-            placement: match &t.placement {
+            id: table.id,
+            name: table.name.clone(),
+            placement: match &table.placement {
                 Placement::Single(s) => PlacementRecord::Single(*s),
                 Placement::View(s) => PlacementRecord::View(*s),
                 Placement::Reference => PlacementRecord::Reference,
                 Placement::Sharded(s) => PlacementRecord::Sharded(Box::new((&**s).into())),
             },
-            definition: t.definition.clone(),
-            auto_increment: t.auto_increment.clone(),
-            options: t.options.clone(),
+            definition: table.definition.clone(),
+            auto_increment: table.auto_increment.clone(),
+            options: table.options.clone(),
         }
     }
 }

@@ -125,27 +125,34 @@ impl State {
         found.ok_or_else(|| Rejected::Missing(format!("incarnation {incarnation}")))
     }
 
-    pub(crate) fn claim_sequence(&mut self, c: &SequenceClaim) -> Result<SequenceGrant, Rejected> {
-        self.check_registered(c.incarnation)?;
+    pub(crate) fn claim_sequence(
+        &mut self,
+        claim: &SequenceClaim,
+    ) -> Result<SequenceGrant, Rejected> {
+        self.check_registered(claim.incarnation)?;
         let is_registered = |i: &u64| self.incarnations.contains_key(i);
         let all = &mut self.holders;
-        all.settled = all.settled.max(c.settled.min(all.generation));
-        if let Some(holder) = c.unreachable.filter(is_registered) {
+        all.settled = all.settled.max(claim.settled.min(all.generation));
+        if let Some(holder) = claim.unreachable.filter(is_registered) {
             all.revoke(holder);
         }
-        let h = all.tables.entry(c.table.0).or_default();
+        let h = all.tables.entry(claim.table.0).or_default();
         h.proxies.retain(is_registered);
-        h.joins += u64::from(h.proxies.insert(c.incarnation));
-        if c.ordered && (h.is_revoked || !is_registered(&h.holder)) {
-            h.term += u64::from(h.holder != c.incarnation);
-            h.holder = c.incarnation;
+        h.joins += u64::from(h.proxies.insert(claim.incarnation));
+        if claim.ordered && (h.is_revoked || !is_registered(&h.holder)) {
+            h.term += u64::from(h.holder != claim.incarnation);
+            h.holder = claim.incarnation;
             h.is_revoked = false;
         }
         let h = h.clone();
-        let holder = c.ordered.then_some(h.holder);
-        let generates = holder.is_none_or(|holder| holder == c.incarnation);
-        let count = if generates { c.block } else { c.reserve };
-        let ids = self.lease_ids(c.table, c.at_least, count);
+        let holder = claim.ordered.then_some(h.holder);
+        let generates = holder.is_none_or(|holder| holder == claim.incarnation);
+        let count = if generates {
+            claim.block
+        } else {
+            claim.reserve
+        };
+        let ids = self.lease_ids(claim.table, claim.at_least, count);
         Ok(SequenceGrant {
             holder,
             term: h.term,

@@ -275,23 +275,23 @@ struct StoredShard {
 impl TryFrom<StoredShard> for Shard {
     type Error = Rejected;
 
-    fn try_from(s: StoredShard) -> Result<Shard, Rejected> {
-        let mut instances = s.instances;
+    fn try_from(shard: StoredShard) -> Result<Shard, Rejected> {
+        let mut instances = shard.instances;
         // The sort is stable, so replicas keep their order.
         instances.sort_by_key(|i| i.role != Role::Primary);
         match instances.iter().filter(|i| i.role == Role::Primary).count() {
             1 => Ok(Shard {
-                id: s.id,
-                name: s.name,
-                disabled: s.disabled,
-                term: s.term,
-                replication: s.replication,
-                postgres: s.postgres,
+                id: shard.id,
+                name: shard.name,
+                disabled: shard.disabled,
+                term: shard.term,
+                replication: shard.replication,
+                postgres: shard.postgres,
                 instances,
             }),
             n => Err(Rejected::Invalid(format!(
                 "shard {} has {n} primaries instead of one",
-                s.name
+                shard.name
             ))),
         }
     }

@@ -227,24 +227,29 @@ pub struct State {
 impl State {
     /// Applies a proposal, or returns the cached result if it was already applied. A rejected proposal
     /// changes nothing and is not cached.
-    pub fn apply(&mut self, p: &Proposal) -> ChangeResult {
-        if let Some((_, known)) = self.requests.iter().rev().find(|(r, _)| *r == p.request) {
+    pub fn apply(&mut self, proposal: &Proposal) -> ChangeResult {
+        if let Some((_, known)) = self
+            .requests
+            .iter()
+            .rev()
+            .find(|(r, _)| *r == proposal.request)
+        {
             return known.clone();
         }
         let now = self.catalog.epoch;
-        if let Some(expected) = p.expected_epoch.filter(|e| *e != now) {
+        if let Some(expected) = proposal.expected_epoch.filter(|e| *e != now) {
             return ChangeResult::Rejected(Rejected::Epoch { expected, now });
         }
-        let result = match self.change(&p.change, &p.who, p.at_ms) {
+        let result = match self.change(&proposal.change, &proposal.who, proposal.at_ms) {
             Ok(result) => result,
             Err(why) => return ChangeResult::Rejected(why),
         };
         self.changes += 1;
-        if let Some(what) = p.change.audit_text(self) {
+        if let Some(what) = proposal.change.audit_text(self) {
             self.audit.push_back(AuditRecord {
                 number: self.changes,
-                at_ms: p.at_ms,
-                who: p.who.clone(),
+                at_ms: proposal.at_ms,
+                who: proposal.who.clone(),
                 what,
                 epoch: self.catalog.epoch,
             });
@@ -252,7 +257,8 @@ impl State {
                 audit_retention::drop_one(&mut self.audit);
             }
         }
-        self.requests.push_back((p.request.clone(), result.clone()));
+        self.requests
+            .push_back((proposal.request.clone(), result.clone()));
         if self.requests.len() > REQUESTS_MAX {
             self.requests.pop_front();
         }

@@ -76,10 +76,10 @@ pub enum HttpError {
 }
 
 impl From<HttpError> for MetaError {
-    fn from(e: HttpError) -> Self {
-        match e {
-            HttpError::NotSent { .. } => MetaError::Unavailable(e.to_string()),
-            HttpError::NoResponse { .. } => MetaError::Unknown(e.to_string()),
+    fn from(error: HttpError) -> Self {
+        match error {
+            HttpError::NotSent { .. } => MetaError::Unavailable(error.to_string()),
+            HttpError::NoResponse { .. } => MetaError::Unknown(error.to_string()),
             HttpError::Refused(e) => e,
         }
     }

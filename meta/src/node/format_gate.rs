@@ -30,20 +30,20 @@ impl MetaNode {
     }
 
     /// Writes a proposal to the log, if this node is the leader and the format gate lets it pass.
-    pub(super) async fn write(&self, p: &Proposal) -> Result<WriteAttempt, MetaError> {
-        let format = p.change.format();
+    pub(super) async fn write(&self, proposal: &Proposal) -> Result<WriteAttempt, MetaError> {
+        let format = proposal.change.format();
         if format <= self.catalog_format() {
-            let _registering = match p.change {
+            let _registering = match proposal.change {
                 Change::Register(_) => Some(self.0.registrations.read().await),
                 _ => None,
             };
-            return self.append(p).await;
+            return self.append(proposal).await;
         }
         if let Some(leader) = self.leader().await? {
             return Ok(WriteAttempt::NotLeader(Some(leader)));
         }
         // Even a rejected entry would keep older versions from reading the log.
-        let dry_run = self.0.machine.state().apply(p);
+        let dry_run = self.0.machine.state().apply(proposal);
         if matches!(dry_run, ChangeResult::Rejected(_)) {
             return Ok(WriteAttempt::Done(dry_run));
         }
@@ -59,11 +59,13 @@ impl MetaNode {
             let refusal = needs_upgrade(format, &older.join(", and "));
             return Ok(WriteAttempt::Done(refusal));
         }
-        self.append(p).await
+        self.append(proposal).await
     }
 
-    async fn append(&self, p: &Proposal) -> Result<WriteAttempt, MetaError> {
-        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.client_write(p.clone())).await {
+    async fn append(&self, proposal: &Proposal) -> Result<WriteAttempt, MetaError> {
+        match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.client_write(proposal.clone()))
+            .await
+        {
             Ok(Ok(written)) => Ok(WriteAttempt::Done(written.data)),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(f)))) => {
                 Ok(WriteAttempt::NotLeader(self.forward_address(&f)))

@@ -84,17 +84,21 @@ impl MetaNode {
     }
 
     /// Changes the membership, forwarding the request to the leader if `forward` is true.
-    pub async fn members(&self, c: MemberChange, forward: bool) -> Result<ClusterView, MetaError> {
+    pub async fn members(
+        &self,
+        change: MemberChange,
+        forward: bool,
+    ) -> Result<ClusterView, MetaError> {
         match self.leader().await? {
             None => {
-                self.apply_member_change(&c).await?;
+                self.apply_member_change(&change).await?;
                 Ok(self.view())
             }
             Some(address) if forward => {
                 let path = "/v1/members?forwarded=1";
                 Ok(self
                     .http()?
-                    .post(&address, path, &c, MEMBERSHIP_TIMEOUT)
+                    .post(&address, path, &change, MEMBERSHIP_TIMEOUT)
                     .await?)
             }
             Some(_) => Err(MetaError::Unavailable(

@@ -213,72 +213,72 @@ pub fn event(bytes: &[u8], checksummed: bool) -> Result<Event<'_>, Malformed> {
     })
 }
 
-fn content(kind: u8, server: u32, mut r: Reader<'_>) -> Result<EventContent<'_>, Malformed> {
+fn content(kind: u8, server: u32, mut reader: Reader<'_>) -> Result<EventContent<'_>, Malformed> {
     Ok(match kind {
         kind::ROTATE => EventContent::Rotate {
-            position: r.u64("position")?,
-            file: r.rest(),
+            position: reader.u64("position")?,
+            file: reader.rest(),
         },
         kind::MARIADB_GTID => EventContent::Gtid(BinlogGtid::MariaDb {
-            sequence: r.u64("sequence number")?,
-            domain: r.u32("domain")?,
+            sequence: reader.u64("sequence number")?,
+            domain: reader.u32("domain")?,
             server,
         }),
         kind::MYSQL_GTID => {
-            r.u8("GTID flags")?;
-            let bytes = r.bytes(16, "server UUID")?.iter();
+            reader.u8("GTID flags")?;
+            let bytes = reader.bytes(16, "server UUID")?.iter();
             EventContent::Gtid(BinlogGtid::MySql {
                 uuid: bytes.fold(0, |uuid, byte| uuid << 8 | u128::from(*byte)),
-                sequence: r.u64("sequence number")?,
+                sequence: reader.u64("sequence number")?,
             })
         }
-        kind::TABLE_MAP => EventContent::TableMap(TableMap::read(r)?),
+        kind::TABLE_MAP => EventContent::TableMap(TableMap::read(reader)?),
         kind::XID => EventContent::Committed,
-        kind::QUERY => statement(r, 0)?,
-        kind::EXECUTE_LOAD_QUERY => statement(r, LOAD_HEAD_LEN)?,
+        kind::QUERY => statement(reader, 0)?,
+        kind::EXECUTE_LOAD_QUERY => statement(reader, LOAD_HEAD_LEN)?,
         kind::XA_PREPARE => {
-            let one_phase = r.u8("one phase")? != 0;
+            let one_phase = reader.u8("one phase")? != 0;
             if one_phase {
                 return Ok(EventContent::Committed);
             }
-            EventContent::Prepared(xid(r)?)
+            EventContent::Prepared(xid(reader)?)
         }
         kind::INCIDENT => EventContent::Unreadable("the binary log has a gap (incident event)"),
         kind::PARTIAL_UPDATE => EventContent::PartialUpdate {
-            table_id: table_map::table_id(&mut r)?,
+            table_id: table_map::table_id(&mut reader)?,
         },
         kind::TRANSACTION_PAYLOAD => {
             EventContent::Unreadable("binlog_transaction_compression is on")
         }
         k if kind::COMPRESSED.contains(&k) => EventContent::Unreadable("log_bin_compress is on"),
         k if kind::ROWS_1.contains(&k) || kind::ROWS_2.contains(&k) => {
-            EventContent::Rows(rows(k, r)?)
+            EventContent::Rows(rows(k, reader)?)
         }
         _ => EventContent::Other,
     })
 }
 
-fn statement(mut r: Reader<'_>, extra_header: usize) -> Result<EventContent<'_>, Malformed> {
-    r.u32("thread id")?;
-    r.u32("seconds")?;
-    let length = r.u8("database name length")?;
-    r.u16("error code")?;
-    let status = r.u16("status variables length")?;
-    r.bytes(extra_header, "head")?;
-    r.bytes(status.into(), "status")?;
-    let database = r.bytes(length.into(), "database")?;
-    r.u8("database name terminator")?;
-    let text = r.rest();
+fn statement(mut reader: Reader<'_>, extra_header: usize) -> Result<EventContent<'_>, Malformed> {
+    reader.u32("thread id")?;
+    reader.u32("seconds")?;
+    let length = reader.u8("database name length")?;
+    reader.u16("error code")?;
+    let status = reader.u16("status variables length")?;
+    reader.bytes(extra_header, "head")?;
+    reader.bytes(status.into(), "status")?;
+    let database = reader.bytes(length.into(), "database")?;
+    reader.u8("database name terminator")?;
+    let text = reader.rest();
     Ok(EventContent::Statement { database, text })
 }
 
 /// Formats the XID as in `XA COMMIT`: `X'6162',X'',1`.
-fn xid(mut r: Reader<'_>) -> Result<Vec<u8>, Malformed> {
-    let format = r.u32("format id")?;
-    let gtrid = r.u32("gtrid length")?;
-    let bqual = r.u32("bqual length")?;
+fn xid(mut reader: Reader<'_>) -> Result<Vec<u8>, Malformed> {
+    let format = reader.u32("format id")?;
+    let gtrid = reader.u32("gtrid length")?;
+    let bqual = reader.u32("bqual length")?;
     let mut hex = |len: u32| -> Result<String, Malformed> {
-        let bytes = r.bytes(len as usize, "xid")?;
+        let bytes = reader.bytes(len as usize, "xid")?;
         Ok(bytes.iter().map(|b| format!("{b:02x}")).collect())
     };
     let gtrid = hex(gtrid)?;
@@ -286,14 +286,14 @@ fn xid(mut r: Reader<'_>) -> Result<Vec<u8>, Malformed> {
     Ok(format!("X'{gtrid}',X'{bqual}',{format}").into_bytes())
 }
 
-fn rows(kind: u8, mut r: Reader<'_>) -> Result<Rows<'_>, Malformed> {
-    let table_id = table_map::table_id(&mut r)?;
-    r.u16("flags")?;
+fn rows(kind: u8, mut reader: Reader<'_>) -> Result<Rows<'_>, Malformed> {
+    let table_id = table_map::table_id(&mut reader)?;
+    reader.u16("flags")?;
     if kind::ROWS_2.contains(&kind) {
-        let extra = r.u16("extra length")?;
-        r.bytes(usize::from(extra).saturating_sub(2), "extra")?;
+        let extra = reader.u16("extra length")?;
+        reader.bytes(usize::from(extra).saturating_sub(2), "extra")?;
     }
-    let columns = r.lenenc("column count")? as usize;
+    let columns = reader.lenenc("column count")? as usize;
     let first = if kind::ROWS_2.contains(&kind) {
         *kind::ROWS_2.start()
     } else {
@@ -304,16 +304,16 @@ fn rows(kind: u8, mut r: Reader<'_>) -> Result<Rows<'_>, Malformed> {
         1 => RowChange::Update,
         _ => RowChange::Delete,
     };
-    let mut images = vec![r.bytes(columns.div_ceil(8), "columns")?];
+    let mut images = vec![reader.bytes(columns.div_ceil(8), "columns")?];
     if change == RowChange::Update {
-        images.push(r.bytes(columns.div_ceil(8), "columns")?);
+        images.push(reader.bytes(columns.div_ceil(8), "columns")?);
     }
     Ok(Rows {
         change,
         table_id,
         columns,
         images,
-        rows: r.rest(),
+        rows: reader.rest(),
     })
 }
 

@@ -234,8 +234,10 @@ impl HandshakeResponse {
     }
 }
 
-pub(crate) fn decode_attributes(r: &mut Reader<'_>) -> Result<Vec<(String, String)>, Malformed> {
-    let all = r.lenenc_bytes("connection attributes")?;
+pub(crate) fn decode_attributes(
+    reader: &mut Reader<'_>,
+) -> Result<Vec<(String, String)>, Malformed> {
+    let all = reader.lenenc_bytes("connection attributes")?;
     if all.len() > ATTRIBUTES_BYTES_MAX {
         return Err(Malformed("connection attributes exceed 64 KiB"));
     }

@@ -37,42 +37,46 @@ pub enum ParamValue<'a> {
 
 /// Reads one value of wire type `kind` (low byte; bit 15 of the type is `unsigned`).
 pub fn read_param<'a>(
-    r: &mut Reader<'a>,
+    reader: &mut Reader<'a>,
     kind: u8,
     unsigned: bool,
 ) -> Result<ParamValue<'a>, Malformed> {
     Ok(match kind {
         t::NULL => ParamValue::Null,
         t::TINY => {
-            let b = r.u8("tiny")?;
+            let b = reader.u8("tiny")?;
             int(unsigned, i64::from(b as i8), u64::from(b))
         }
         t::SHORT => {
-            let v = r.u16("short")?;
+            let v = reader.u16("short")?;
             int(unsigned, i64::from(v as i16), u64::from(v))
         }
         t::LONG => {
-            let v = r.u32("long")?;
+            let v = reader.u32("long")?;
             int(unsigned, i64::from(v as i32), u64::from(v))
         }
         t::LONGLONG => {
-            let v = r.u64("longlong")?;
+            let v = reader.u64("longlong")?;
             int(unsigned, v as i64, v)
         }
-        t::FLOAT => ParamValue::Double(f64::from(f32::from_bits(r.u32("float")?))),
-        t::DOUBLE => ParamValue::Double(f64::from_bits(r.u64("double")?)),
-        t::DATE | t::DATETIME | t::TIMESTAMP => date_time(r, kind)?,
+        t::FLOAT => ParamValue::Double(f64::from(f32::from_bits(reader.u32("float")?))),
+        t::DOUBLE => ParamValue::Double(f64::from_bits(reader.u64("double")?)),
+        t::DATE | t::DATETIME | t::TIMESTAMP => date_time(reader, kind)?,
         t::TIME => {
-            let n = r.u8("time length")?;
+            let n = reader.u8("time length")?;
             if !matches!(n, 0 | 8 | 12) {
                 return Err(Malformed("time length"));
             }
-            r.bytes(n.into(), "time")?;
+            reader.bytes(n.into(), "time")?;
             ParamValue::Time
         }
-        t::DECIMAL | t::NEWDECIMAL => ParamValue::Decimal(r.lenenc_bytes("decimal parameter")?),
-        t::TINY_BLOB..=t::BLOB => ParamValue::Binary(r.lenenc_bytes("binary parameter")?),
-        t::VARCHAR | t::JSON..=t::STRING => ParamValue::Bytes(r.lenenc_bytes("string parameter")?),
+        t::DECIMAL | t::NEWDECIMAL => {
+            ParamValue::Decimal(reader.lenenc_bytes("decimal parameter")?)
+        }
+        t::TINY_BLOB..=t::BLOB => ParamValue::Binary(reader.lenenc_bytes("binary parameter")?),
+        t::VARCHAR | t::JSON..=t::STRING => {
+            ParamValue::Bytes(reader.lenenc_bytes("string parameter")?)
+        }
         // Servers read YEAR, INT24, BIT and GEOMETRY with different lengths than they write them.
         _ => return Err(Malformed("parameter type")),
     })
@@ -86,9 +90,9 @@ fn int(unsigned: bool, s: i64, u: u64) -> ParamValue<'static> {
     }
 }
 
-fn date_time(r: &mut Reader<'_>, kind: u8) -> Result<ParamValue<'static>, Malformed> {
-    let n = r.u8("date length")?;
-    let mut d = Reader::new(r.bytes(n.into(), "date")?);
+fn date_time(reader: &mut Reader<'_>, kind: u8) -> Result<ParamValue<'static>, Malformed> {
+    let n = reader.u8("date length")?;
+    let mut d = Reader::new(reader.bytes(n.into(), "date")?);
     let mut parts = (0, 0, 0, 0, 0, 0);
     let mut micros = 0;
     if n >= 4 {

@@ -30,36 +30,42 @@ use wire::reply::OkPacket;
 const SAVEPOINT: &str = "__shardwright_bulk";
 
 /// Executes a statement once for each row of parameters.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
+pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
-    let statement = s.client.statements.get(id, "mysqld_stmt_bulk_execute")?;
-    s.io.expect_results(statement.sent_columns.as_ref());
-    prepare_context::with_prepare_settings(s, &statement.text, &statement.settings, async |s| {
-        execute(s, &statement, body).await
-    })
+    let statement = session
+        .client
+        .statements
+        .get(id, "mysqld_stmt_bulk_execute")?;
+    session.io.expect_results(statement.sent_columns.as_ref());
+    prepare_context::with_prepare_settings(
+        session,
+        &statement.text,
+        &statement.settings,
+        async |session| execute(session, &statement, body).await,
+    )
     .await
 }
 
-async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
+async fn execute(session: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
     let bulk = BulkExecute::decode(body, statement.params).map_err(malformed_execute)?;
     let types = param_types(statement, bulk.types)?;
-    in_statement_database(s, statement, async |s, run| {
+    in_statement_database(session, statement, async |session, run| {
         let Run { plan, catalog, .. } = run;
-        s.branches.note_epoch(catalog.epoch);
+        session.branches.note_epoch(catalog.epoch);
         let is_open = match &plan.resharding {
-            Some(state) => exec::dispatch::cutover_buffer::may_proceed(s, state, plan)?,
+            Some(state) => exec::dispatch::cutover_buffer::may_proceed(session, state, plan)?,
             None => true,
         };
         // MariaDB adds the rows that the undo triggers change to the affected rows of a whole command.
-        let stays_whole = !is_set_up_ahead(catalog, s.worker.flavor.get())
+        let stays_whole = !is_set_up_ahead(catalog, session.worker.flavor.get())
             || statement.columns > 0
             || !can_split(&types, bulk.rows);
         // During a resharding cutover, each row is buffered like a separate statement.
         match fixed_write_shard(plan)
             .filter(|shard| is_open && stays_whole && catalog.is_native(*shard))
         {
-            Some(shard) => on_one_shard(s, shard, statement, types, bulk.rows, run).await,
-            None => row_by_row(s, statement, plan, &types, bulk.rows).await,
+            Some(shard) => on_one_shard(session, shard, statement, types, bulk.rows, run).await,
+            None => row_by_row(session, statement, plan, &types, bulk.rows).await,
         }
     })
     .await
@@ -87,24 +93,26 @@ fn fixed_write_shard(plan: &CachedPlan) -> Option<ShardId> {
 }
 
 async fn on_one_shard(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     statement: &ClientStatement,
     types: Vec<u8>,
     rows: &[u8],
     run: Run<'_>,
 ) -> ExecResult {
-    s.client.authorize(run.catalog, &run.plan.privileges)?;
-    exec::dispatch::admission::check_safe_update(&s.worker, &run.plan.changes)?;
-    exec::dispatch::admission::admit(s, run)?;
-    let _using = run.track_catalog_use(s);
+    session
+        .client
+        .authorize(run.catalog, &run.plan.privileges)?;
+    exec::dispatch::admission::check_safe_update(&session.worker, &run.plan.changes)?;
+    exec::dispatch::admission::admit(session, run)?;
+    let _using = run.track_catalog_use(session);
     let request = Request::Bulk(Rc::new(Bulk {
-        key: statement_key(s, &statement.text, statement.database.on_servers()),
+        key: statement_key(session, &statement.text, statement.database.on_servers()),
         text: statement.text.clone(),
         types,
         rows: rows.to_vec(),
     }));
-    let s = &mut **s.with_write_set(run.plan.changes.clone());
+    let s = &mut **session.with_write_set(run.plan.changes.clone());
     leased::write(s, shard, &request, run).await
 }
 
@@ -125,7 +133,7 @@ struct BulkTotals {
 }
 
 async fn row_by_row(
-    s: &mut Session,
+    session: &mut Session,
     statement: &ClientStatement,
     plan: &CachedPlan,
     types: &[u8],
@@ -141,13 +149,13 @@ async fn row_by_row(
     if statement.columns > 0 {
         return Err(PrepareError::CrossShardBulk.into());
     }
-    let rows = async |s: &mut Session| execute_rows(s, statement, types, rows).await;
-    let sum = run_atomically(s, SAVEPOINT, rows).await?;
-    Ok(respond(s, sum, plan))
+    let rows = async |session: &mut Session| execute_rows(session, statement, types, rows).await;
+    let sum = run_atomically(session, SAVEPOINT, rows).await?;
+    Ok(respond(session, sum, plan))
 }
 
 async fn execute_rows(
-    s: &mut Session,
+    session: &mut Session,
     statement: &ClientStatement,
     types: &[u8],
     rows: &[u8],
@@ -161,15 +169,15 @@ async fn execute_rows(
         })?;
         let Some(row) = row else { return Ok(sum) };
         // The table may have been resharded since the previous row.
-        let catalog = s.worker.catalog();
-        let plan = current_plan(s, statement, &catalog);
+        let catalog = session.worker.catalog();
+        let plan = current_plan(session, statement, &catalog);
         let (nulls, types, values) = row.into_parts();
         let bound = BoundStatement::new(statement.text.clone(), &nulls, types, &values, Vec::new());
         let mut bound = bound.map_err(malformed_execute)?;
-        bound.key = statement_key(s, &statement.text, statement.database.on_servers());
+        bound.key = statement_key(session, &statement.text, statement.database.on_servers());
         let run = Run::new(&statement.text, &statement.lexed, &plan, &catalog);
-        let done = run_bound(s, run, &bound).await;
-        let done = s.branches.finish_statement(done).await;
+        let done = run_bound(session, run, &bound).await;
+        let done = session.branches.finish_statement(done).await;
         sum.add(done?.into_result()?);
     }
 }
@@ -199,7 +207,7 @@ impl BulkTotals {
     }
 }
 
-fn respond(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
+fn respond(session: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
     let info = if matches!(plan.statement, Statement::Insert(_)) && sum.rows > 1 {
         let rows = sum.rows;
         let duplicates = sum.duplicates;
@@ -220,6 +228,6 @@ fn respond(s: &mut Session, sum: BulkTotals, plan: &CachedPlan) -> Outcome {
         insert_id: sum.generated_id,
         conditions: sum.diagnostics.into(),
         shards: sum.shards,
-        ..s.ok_with(ok, 0)
+        ..session.ok_with(ok, 0)
     }
 }

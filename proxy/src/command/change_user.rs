@@ -20,15 +20,15 @@ use wire::handshake::{AuthSwitch, HandshakeResponse, NATIVE};
 const AUTH_BYTES_MAX: usize = 4096;
 
 /// Authenticates another user and resets the session.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
-    let response = change_user::decode(body, s.io.capabilities);
+pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
+    let response = change_user::decode(body, session.io.capabilities);
     let response = response.map_err(|_| malformed())?;
-    s.branches.rollback_all().await;
-    let shared = s.worker.shared.clone();
-    let info = s.client.info.clone();
-    let limit = s.io.read_timeout;
+    session.branches.rollback_all().await;
+    let shared = session.worker.shared.clone();
+    let info = session.client.info.clone();
+    let limit = session.io.read_timeout;
     // The client may stop responding.
-    let login = tokio::time::timeout(limit, log_in(&mut s.io, &shared, &info, &response));
+    let login = tokio::time::timeout(limit, log_in(&mut session.io, &shared, &info, &response));
     let user = match login.await.unwrap_or(Err(None)) {
         Ok(user) => {
             let who = (&*user.name, &*info);
@@ -42,16 +42,16 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
                 let refused = AuditEvent::LoginRefused;
                 let who = (&*response.user, &*info);
                 shared.statistics.audit(refused, who, why);
-                s.io.put_err(&err_packet(&error));
-                let _ = s.io.flush().await;
+                session.io.put_err(&err_packet(&error));
+                let _ = session.io.flush().await;
             }
             return Err(ExecError::Gone);
         }
     };
-    s.reset().await;
-    s.io.user = user.clone();
-    let client = &mut s.client;
-    client.access = SessionAccess::at_login(&user, &s.worker.catalog());
+    session.reset().await;
+    session.io.user = user.clone();
+    let client = &mut session.client;
+    client.access = SessionAccess::at_login(&user, &session.worker.catalog());
     client.user = user;
     // Before anything can fail: the session must not keep the previous user's shard account.
     client.account_epoch = None;
@@ -59,12 +59,14 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
     client.info.set_identity(&client.user.name, None);
     if response.collation != 0 {
         client.collation = response.collation;
-        client.settings.set_collation(&s.worker, response.collation);
+        client
+            .settings
+            .set_collation(&session.worker, response.collation);
     }
     if let Some(db) = &response.database {
-        client.use_database(&s.worker, db)?;
+        client.use_database(&session.worker, db)?;
     }
-    Ok(s.ok_with_database(0))
+    Ok(session.ok_with_database(0))
 }
 
 /// Authenticates the new user. The error is `None` if the client disconnected.

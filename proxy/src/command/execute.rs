@@ -19,51 +19,54 @@ use std::rc::Rc;
 use wire::command::execute::Execute;
 
 /// Executes a prepared statement.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
+pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
-    let statement = s.client.statements.get(id, "mysqld_stmt_execute")?;
-    s.io.expect_results(statement.sent_columns.as_ref());
+    let statement = session.client.statements.get(id, "mysqld_stmt_execute")?;
+    session.io.expect_results(statement.sent_columns.as_ref());
     let done = prepare_context::with_prepare_settings(
-        s,
+        session,
         &statement.text,
         &statement.settings,
-        async |s| execute(s, &statement, body).await,
+        async |session| execute(session, &statement, body).await,
     )
     .await;
     // Discard long data even after an early failure, or it would become part of the next execution.
-    s.client.statements.long.forget(statement.id);
+    session.client.statements.long.forget(statement.id);
     done
 }
 
-async fn execute(s: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
+async fn execute(session: &mut Session, statement: &ClientStatement, body: &[u8]) -> ExecResult {
     let e = Execute::decode(body, statement.params).map_err(malformed_execute)?;
     let types = param_types(statement, e.types)?;
-    let long = s.client.statements.long.take(statement.id)?;
+    let long = session.client.statements.long.take(statement.id)?;
     let bound = BoundStatement::new(statement.text.clone(), e.null_bitmap, types, e.values, long);
     let mut bound = bound.map_err(malformed_execute)?;
-    bound.key = statement_key(s, &statement.text, statement.database.on_servers());
+    bound.key = statement_key(session, &statement.text, statement.database.on_servers());
     // A cursor request may be declined, and a cursor over DELETE ... RETURNING crashes MariaDB.
     let returns = |t: &sql::Token| is_word(&statement.text, *t, b"RETURNING");
     let has_cursor = e.flags != 0 && !statement.lexed.tokens.iter().any(returns);
     bound.cursor_owner = Some(statement);
     bound.flags = if has_cursor { e.flags } else { 0 };
-    in_statement_database(s, statement, async |s, run| run_bound(s, run, &bound).await).await
+    in_statement_database(session, statement, async |session, run| {
+        run_bound(session, run, &bound).await
+    })
+    .await
 }
 
 /// Runs one execution, as text if a server cannot prepare the statement.
 pub(super) async fn run_bound(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     bound: &BoundStatement<'_>,
 ) -> ExecResult {
     let run = run.with_bound(Some(bound));
     // In other character sets, a quoted value could end early.
     let needs_text = run.plan.flags.needs_text_protocol
-        && wire::charset::is_ascii_safe(s.client.settings.all.client_charset());
+        && wire::charset::is_ascii_safe(session.client.settings.all.client_charset());
     if needs_text || !bound.params.is_empty() && takes_values(&run.plan.plan) {
-        inline_params::run(s, run, bound).await
+        inline_params::run(session, run, bound).await
     } else {
-        statement::run(s, run).await
+        statement::run(session, run).await
     }
 }
 
@@ -88,33 +91,33 @@ pub(super) fn param_types(
 
 /// Calls `execute` with the statement's current plan, in the database that it was prepared in.
 pub(super) async fn in_statement_database(
-    s: &mut Session,
+    session: &mut Session,
     statement: &ClientStatement,
     execute: impl AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult,
 ) -> ExecResult {
-    s.begin_statement("Execute", &statement.text);
+    session.begin_statement("Execute", &statement.text);
     // Unqualified names refer to the database that was current at prepare time.
-    let current = std::mem::replace(&mut s.client.database, statement.database.clone());
-    let catalog = s.worker.catalog();
-    let plan = current_plan(s, statement, &catalog);
-    s.client.set_plan(&plan);
+    let current = std::mem::replace(&mut session.client.database, statement.database.clone());
+    let catalog = session.worker.catalog();
+    let plan = current_plan(session, statement, &catalog);
+    session.client.set_plan(&plan);
     let run = Run::new(&statement.text, &statement.lexed, &plan, &catalog);
-    let done = execute(s, run).await;
+    let done = execute(session, run).await;
     let uses = matches!(&plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_)));
     if !uses {
-        s.client.database = current;
+        session.client.database = current;
     }
     done
 }
 
 /// Returns the plan of a prepared statement, replanning it if the catalog epoch has changed.
 pub(super) fn current_plan(
-    s: &Session,
+    session: &Session,
     statement: &ClientStatement,
     catalog: &Catalog,
 ) -> Rc<CachedPlan> {
     if statement.plan.borrow().0 != catalog.epoch {
-        let planned = PlannedText::again(s, &statement.text, &statement.lexed);
+        let planned = PlannedText::again(session, &statement.text, &statement.lexed);
         *statement.plan.borrow_mut() = (planned.catalog.epoch, planned.plan);
     }
     statement.plan.borrow().1.clone()

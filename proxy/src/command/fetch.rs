@@ -11,14 +11,16 @@ use wire::command::fetch::Fetch;
 use wire::framer::Expect;
 
 /// Relays the next rows of a cursor to the client.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
+pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let request = Fetch::decode(body).map_err(malformed_execute)?;
     let id = request.id;
-    let statement = s.client.statements.get(id, "mysqld_stmt_fetch")?;
+    let statement = session.client.statements.get(id, "mysqld_stmt_fetch")?;
     let open = statement.cursor.get();
-    let branch = open.and_then(|(shard, _)| s.branches.get(shard));
+    let branch = open.and_then(|(shard, _)| session.branches.get(shard));
     let privileges = &statement.plan.borrow().1.clone().privileges;
-    s.client.authorize(&s.worker.catalog(), privileges)?;
+    session
+        .client
+        .authorize(&session.worker.catalog(), privileges)?;
     let (Some((shard, cursor)), Some(branch)) = (open, branch) else {
         return Err(PrepareError::NoCursor { id }.into());
     };
@@ -31,9 +33,9 @@ pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
         expect: Expect::Rows,
         ..Default::default()
     };
-    let end = leased::relay_on(s, shard, options).await?;
+    let end = leased::relay_on(session, shard, options).await?;
     if end.err.is_some() || end.status & SERVER_STATUS_LAST_ROW_SENT != 0 {
-        close_cursor(s, &statement);
+        close_cursor(session, &statement);
     }
     Ok(Outcome {
         error: end.err.map(Box::new),

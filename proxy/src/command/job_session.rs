@@ -80,14 +80,14 @@ async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), J
 
 /// Ends a job that has failed for good and changed nothing, and records the error of a job that has ended.
 async fn end_attempt(
-    s: &Session,
+    session: &Session,
     lease: JobLease,
     done: Result<(), JobError>,
 ) -> Result<(), JobError> {
-    let shared = &s.worker.shared;
+    let shared = &session.worker.shared;
     if let Err(error) = &done {
-        if matches!(error, JobError::Permanent(_)) && s.client.ddl.lease.is_some() {
-            ownership::abandon_if_unapplied(s, lease).await;
+        if matches!(error, JobError::Permanent(_)) && session.client.ddl.lease.is_some() {
+            ownership::abandon_if_unapplied(session, lease).await;
         }
         // The job runner no longer waits for a job that has ended.
         if !shared.catalog().jobs.contains_key(&lease.id) {
@@ -118,39 +118,48 @@ async fn open(
     s
 }
 
-async fn resume(s: &mut Session, job: &Job) -> Result<(), JobError> {
+async fn resume(session: &mut Session, job: &Job) -> Result<(), JobError> {
     let Some(text) = job.origin.statement.as_deref().map(str::as_bytes) else {
         let why = "the statement depends on its session; run it again, or cancel the job";
         return Err(JobError::Permanent(why.to_string()));
     };
     let settings = Settings::from_values(job.origin.settings.clone());
-    s.client.settings.put(&s.worker, settings);
-    s.client.ddl.background_job = Some(job.id);
+    session.client.settings.put(&session.worker, settings);
+    session.client.ddl.background_job = Some(job.id);
     // Also covers the wait for the DDL lock.
-    let _cancel = CancelWatch::start(&s.worker, job.id, s.client.info.clone());
-    let lexed = Lexed::new(text, s.client.settings.mode, s.worker.flavor.get());
+    let _cancel = CancelWatch::start(&session.worker, job.id, session.client.info.clone());
+    let lexed = Lexed::new(
+        text,
+        session.client.settings.mode,
+        session.worker.flavor.get(),
+    );
     let mut lexed = lexed.map_err(|e| JobError::Permanent(e.to_string()))?;
-    let done = run_statement(s, text, &mut lexed, 0).await;
-    let result = done.as_ref().map(drop).map_err(|error| job_error(s, error));
-    let _ = s.end_statement(done).await;
+    let done = run_statement(session, text, &mut lexed, 0).await;
+    let result = done
+        .as_ref()
+        .map(drop)
+        .map_err(|error| job_error(session, error));
+    let _ = session.end_statement(done).await;
     result
 }
 
-fn job_error(s: &Session, error: &ExecError) -> JobError {
-    if may_succeed_later(s, error) {
+fn job_error(session: &Session, error: &ExecError) -> JobError {
+    if may_succeed_later(session, error) {
         JobError::Transient(message(error))
     } else {
         JobError::Permanent(message(error))
     }
 }
 
-fn may_succeed_later(s: &Session, error: &ExecError) -> bool {
+fn may_succeed_later(session: &Session, error: &ExecError) -> bool {
     match error {
         ExecError::Error(error) => {
             let is_exchange = matches!(error.cause(), Cause::Ddl(DdlError::ExchangeInDoubt { .. }));
-            error.class() == ErrorClass::Unavailable && !is_exchange && !s.client.ddl.was_rejected
+            error.class() == ErrorClass::Unavailable
+                && !is_exchange
+                && !session.client.ddl.was_rejected
         }
         ExecError::Server(err) => is_transient(err),
-        ExecError::Gone => s.worker.shared.registry.is_draining(),
+        ExecError::Gone => session.worker.shared.registry.is_draining(),
     }
 }

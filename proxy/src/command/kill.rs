@@ -5,9 +5,9 @@ use crate::exec::system::kill::kill;
 use crate::session::{ExecResult, Session};
 
 /// Kills a session by its connection id.
-pub(super) async fn run(s: &mut Session, body: &[u8]) -> ExecResult {
+pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::Reader::new(body).u32("session");
     let id = id.map_err(|_| malformed())?;
-    kill(s, u64::from(id), false).await?;
-    Ok(s.ok(0))
+    kill(session, u64::from(id), false).await?;
+    Ok(session.ok(0))
 }

@@ -17,49 +17,51 @@ use wire::column::ResultColumn;
 use wire::command::prepare::Prepared;
 
 /// Prepares a statement.
-pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
-    s.client.statements.forget_last();
-    let mut lexed = s.lex(text)?;
-    let now = s.worker.shared.registry.now_ms();
-    s.client.info.begin("Prepare", text, now);
-    s.client.statements.check_room(text, &lexed)?;
-    let mut catalog = s.worker.catalog();
-    let mut plan = exec::plan(&s.worker, &s.client, &catalog, text, &mut lexed);
+pub(super) async fn run(session: &mut Session, text: &[u8]) -> ExecResult {
+    session.client.statements.forget_last();
+    let mut lexed = session.lex(text)?;
+    let now = session.worker.shared.registry.now_ms();
+    session.client.info.begin("Prepare", text, now);
+    session.client.statements.check_room(text, &lexed)?;
+    let mut catalog = session.worker.catalog();
+    let mut plan = exec::plan(&session.worker, &session.client, &catalog, text, &mut lexed);
     if let Some(state) = plan.resharding.clone().filter(|m| m.is_buffering()) {
         let replanned =
-            exec::dispatch::cutover_buffer::wait_for_cutover(s, &state, text, &lexed).await?;
+            exec::dispatch::cutover_buffer::wait_for_cutover(session, &state, text, &lexed).await?;
         catalog = replanned.catalog;
         plan = replanned.plan;
         lexed = replanned.lexed;
     }
     let run = Run::new(text, &lexed, &plan, &catalog);
-    if let Err(refused) = s.client.authorize(&catalog, &plan.privileges) {
-        exec::session_state::temporary_tables::authorize_temporary(s, run, refused).await?;
+    if let Err(refused) = session.client.authorize(&catalog, &plan.privileges) {
+        exec::session_state::temporary_tables::authorize_temporary(session, run, refused).await?;
     }
-    exec::dispatch::admission::check_stale_database(s, run)?;
-    let prepared = prepare_metadata::describe(s, run).await?;
-    let prepared = prepared.unwrap_or_else(|| local_metadata(s, &plan, &lexed));
-    let id = s.client.statements.next_id();
+    exec::dispatch::admission::check_stale_database(session, run)?;
+    let prepared = prepare_metadata::describe(session, run).await?;
+    let prepared = prepared.unwrap_or_else(|| local_metadata(session, &plan, &lexed));
+    let id = session.client.statements.next_id();
     // CALL and other statements whose columns are not known yet always send column definitions.
-    let caches_metadata =
-        s.io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0 && !prepared.columns.is_empty();
-    s.client.statements.put(ClientStatement {
+    let caches_metadata = session.io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0
+        && !prepared.columns.is_empty();
+    session.client.statements.put(ClientStatement {
         id,
         text: text.into(),
         columns: prepared.columns.len(),
         sent_columns: caches_metadata.then(|| SentColumns::new(&prepared.columns)),
         params: prepared.params.len(),
         lexed,
-        database: s.client.database.clone(),
-        settings: s.client.settings.plain.clone(),
+        database: session.client.database.clone(),
+        settings: session.client.settings.plain.clone(),
         plan: RefCell::new((catalog.epoch, plan)),
         types: RefCell::default(),
         cursor: Cell::new(None),
         cursor_epoch: Cell::new(None),
     });
-    let status = s.status();
-    let deprecate_eof = s.client.class.deprecate_eof;
-    s.io.put_packets(|out, seq| prepared.encode(out, seq, id, deprecate_eof, status));
+    let status = session.status();
+    let deprecate_eof = session.client.class.deprecate_eof;
+    session
+        .io
+        .put_packets(|out, seq| prepared.encode(out, seq, id, deprecate_eof, status));
     Ok(Outcome {
         conditions: Conditions::Cleared,
         ..Outcome::quiet()
@@ -67,14 +69,14 @@ pub(super) async fn run(s: &mut Session, text: &[u8]) -> ExecResult {
 }
 
 /// Builds the metadata of a statement that the proxy executes itself: possibly parameters, but no columns.
-fn local_metadata(s: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
+fn local_metadata(session: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
     let count = if takes_values(&plan.plan) {
         inline_params::count_placeholders(lexed)
     } else {
         0
     };
     let mut definition = Vec::new();
-    ResultColumn::text("?", 0).encode(&mut definition, s.io.capabilities);
+    ResultColumn::text("?", 0).encode(&mut definition, session.io.capabilities);
     Prepared {
         params: vec![definition; count],
         ..Prepared::default()

@@ -13,39 +13,45 @@ use std::ops::Range;
 use wire::caps::SERVER_MORE_RESULTS_EXISTS;
 
 /// Runs the statements of a packet.
-pub(super) async fn run(s: &mut Session, text: &[u8]) -> Result<(), ExecError> {
-    s.io.expect_results(None);
-    let mut lexed = s.worker.take_lexer();
-    let read = lexed.read(text, s.client.settings.mode, s.worker.flavor.get());
+pub(super) async fn run(session: &mut Session, text: &[u8]) -> Result<(), ExecError> {
+    session.io.expect_results(None);
+    let mut lexed = session.worker.take_lexer();
+    let read = lexed.read(
+        text,
+        session.client.settings.mode,
+        session.worker.flavor.get(),
+    );
     let ended = match read {
-        Err(e) => s.end_statement(Err(Refusal::syntax(e).into())).await,
+        Err(e) => session.end_statement(Err(Refusal::syntax(e).into())).await,
         Ok(()) if is_one_statement(&lexed) => {
-            let done = run_statement(s, text, &mut lexed, 0).await;
-            s.end_statement(done).await
+            let done = run_statement(session, text, &mut lexed, 0).await;
+            session.end_statement(done).await
         }
-        Ok(()) => Box::pin(run_multi_statement(s, text, &lexed)).await,
+        Ok(()) => Box::pin(run_multi_statement(session, text, &lexed)).await,
     };
-    s.worker.put_lexer(lexed);
+    session.worker.put_lexer(lexed);
     ended.map(drop)
 }
 
 /// Runs semicolon-separated statements in order, stopping at the first error.
 async fn run_multi_statement(
-    s: &mut Session,
+    session: &mut Session,
     text: &[u8],
     lexed: &Lexed,
 ) -> Result<Next, ExecError> {
     let ranges = sql::split::statements(text, &lexed.tokens);
     if ranges.is_empty() {
-        let done = run_statement(s, text, &mut lexed.clone(), 0).await;
-        return s.end_statement(done).await;
+        let done = run_statement(session, text, &mut lexed.clone(), 0).await;
+        return session.end_statement(done).await;
     }
-    if ranges.len() > 1 && !s.client.multi_statements {
+    if ranges.len() > 1 && !session.client.multi_statements {
         let why = "multiple statements in one query require CLIENT_MULTI_STATEMENTS";
-        return s.end_statement(Err(Refusal::syntax(why).into())).await;
+        return session
+            .end_statement(Err(Refusal::syntax(why).into()))
+            .await;
     }
     let mut left = VecDeque::from(ranges);
-    let mut mode = s.client.settings.mode;
+    let mut mode = session.client.settings.mode;
     let mut next = Next::Statement;
     while let (Next::Statement, Some(range)) = (next, left.pop_front()) {
         let part = &text[range.clone()];
@@ -55,19 +61,19 @@ async fn run_multi_statement(
         } else {
             SERVER_MORE_RESULTS_EXISTS
         };
-        let done = match s.lex(part) {
+        let done = match session.lex(part) {
             Err(refusal) => Err(refusal.into()),
-            Ok(mut lexed) => Box::pin(run_statement(s, part, &mut lexed, more)).await,
+            Ok(mut lexed) => Box::pin(run_statement(session, part, &mut lexed, more)).await,
         };
-        next = s.end_statement(done).await?;
-        if s.client.settings.mode != mode && !left.is_empty() {
+        next = session.end_statement(done).await?;
+        if session.client.settings.mode != mode && !left.is_empty() {
             // The previous statement changed how quotes and backslashes parse, and so where statements end.
-            mode = s.client.settings.mode;
-            left = split_remaining(s, text, end);
+            mode = session.client.settings.mode;
+            left = split_remaining(session, text, end);
         }
         if !left.is_empty() {
-            if s.io.queued() > OUT_BYTES_MAX {
-                s.io.flush().await.map_err(|_| ExecError::Gone)?;
+            if session.io.queued() > OUT_BYTES_MAX {
+                session.io.flush().await.map_err(|_| ExecError::Gone)?;
             }
             // Statements that need no shard never wait, and would keep other sessions from running.
             tokio::task::yield_now().await;
@@ -79,9 +85,9 @@ async fn run_multi_statement(
 /// Splits the text after offset `from` again under the current lexer mode. Text that cannot be tokenized
 /// becomes one failing statement. The result is never empty, because the last response had
 /// SERVER_MORE_RESULTS_EXISTS.
-fn split_remaining(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usize>> {
+fn split_remaining(session: &Session, text: &[u8], from: usize) -> VecDeque<Range<usize>> {
     let rest = text.get(from..).unwrap_or_default();
-    let mut ranges = match s.lex(rest) {
+    let mut ranges = match session.lex(rest) {
         Ok(lexed) => sql::split::statements(rest, &lexed.tokens),
         Err(_) => Vec::new(),
     };
@@ -93,16 +99,16 @@ fn split_remaining(s: &Session, text: &[u8], from: usize) -> VecDeque<Range<usiz
 }
 
 pub(super) async fn run_statement(
-    s: &mut Session,
+    session: &mut Session,
     text: &[u8],
     lexed: &mut Lexed,
     more: u16,
 ) -> ExecResult {
-    s.begin_statement("Query", text);
-    let catalog = s.worker.catalog();
-    let plan = exec::plan(&s.worker, &s.client, &catalog, text, lexed);
+    session.begin_statement("Query", text);
+    let catalog = session.worker.catalog();
+    let plan = exec::plan(&session.worker, &session.client, &catalog, text, lexed);
     let run = Run::new(text, lexed, &plan, &catalog);
-    statement::run(s, Run { more, ..run }).await
+    statement::run(session, Run { more, ..run }).await
 }
 
 /// Returns true if no semicolon precedes the last token.

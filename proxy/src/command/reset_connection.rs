@@ -3,7 +3,7 @@
 use crate::session::{Outcome, Session};
 
 /// Resets the session to its state after login.
-pub(super) async fn run(s: &mut Session) -> Outcome {
-    s.reset().await;
-    s.ok(0)
+pub(super) async fn run(session: &mut Session) -> Outcome {
+    session.reset().await;
+    session.ok(0)
 }

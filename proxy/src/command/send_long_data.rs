@@ -5,15 +5,15 @@ use crate::session::{Outcome, Session};
 use wire::command::send_long_data::LongDataPiece;
 
 /// Buffers a chunk of a parameter. A chunk for an unknown statement is ignored, as on a server.
-pub(super) fn run(s: &mut Session, body: &[u8]) -> Outcome {
-    let statements = &mut s.client.statements;
+pub(super) fn run(session: &mut Session, body: &[u8]) -> Outcome {
+    let statements = &mut session.client.statements;
     if let Ok(piece) = LongDataPiece::decode(body)
         && let Ok(statement) = statements.get(piece.id, "mysqld_stmt_send_long_data")
     {
         let limits = LongDataLimits {
             params: statement.params,
-            bytes_max: s.worker.shared.config.max_allowed_packet_bytes,
-            budget: &s.worker.shared.buffers,
+            bytes_max: session.worker.shared.config.max_allowed_packet_bytes,
+            budget: &session.worker.shared.buffers,
         };
         let id = statement.id;
         statements

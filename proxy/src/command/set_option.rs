@@ -5,14 +5,14 @@ use errors::ProtocolError;
 use wire::command::set_option;
 
 /// Sets the session's multi-statement option.
-pub(super) fn run(s: &mut Session, body: &[u8]) -> ExecResult {
+pub(super) fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let on = set_option::multi_statements(body);
-    s.client.multi_statements = on.map_err(|_| ProtocolError::UnknownOption)?;
-    let status = s.status();
-    let outcome = if s.client.class.deprecate_eof {
-        s.ok(0)
+    session.client.multi_statements = on.map_err(|_| ProtocolError::UnknownOption)?;
+    let status = session.status();
+    let outcome = if session.client.class.deprecate_eof {
+        session.ok(0)
     } else {
-        s.io.put_with(|b| wire::reply::put_eof(b, 0, status));
+        session.io.put_with(|b| wire::reply::put_eof(b, 0, status));
         Outcome::quiet()
     };
     Ok(Outcome {

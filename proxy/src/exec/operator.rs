@@ -11,7 +11,7 @@ use router::{Operator, QueryPlan};
 /// An operator that the proxy can run.
 pub(crate) trait Execute {
     /// Runs the operator, which writes its rows to `run.sink`.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt;
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt;
 }
 
 /// An operator's access to the rest of its tree. Dispatch depends on every operator, so operators get its

@@ -20,7 +20,7 @@ use sql::set::{Assignment, SetTarget};
 use wire::reply::OkPacket;
 
 /// Runs a SET statement.
-pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
     let next = list.iter().find_map(|a| match &a.target {
         SetTarget::Transaction {
             session: false,
@@ -30,17 +30,17 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         _ => None,
     });
     if proxy_variables::sets_proxy_variable(list) {
-        proxy_variables::run(s, list, run)?;
-        return Ok(s.ok(run.more));
+        proxy_variables::run(session, list, run)?;
+        return Ok(session.ok(run.more));
     }
     if enables_profiling(list, run) {
         let why =
             "profiling is not supported and stays off; use EXPLAIN SHARD or shardwright.slow_log";
-        return Ok(s.skip_with_warning(why, run.more));
+        return Ok(session.skip_with_warning(why, run.more));
     }
     let mut conditions = Conditions::Unchanged;
     match next {
-        Some((isolation, read_only)) => next_transaction(s, isolation, read_only)?,
+        Some((isolation, read_only)) => next_transaction(session, isolation, read_only)?,
         None if list.iter().all(|a| is_integer_assignment(a, run)) => {
             // Counters and ids: plain integers need no server to evaluate them.
             let literal = |a: &Assignment| {
@@ -48,14 +48,16 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
                 (variable_of(a), text)
             };
             let pairs: Vec<_> = list.iter().map(literal).collect();
-            store_settings(s, &pairs)?;
+            store_settings(session, &pairs)?;
         }
-        None if cross_shard::applies(s, list, run)? => cross_shard::run(s, list, run).await?,
+        None if cross_shard::applies(session, list, run)? => {
+            cross_shard::run(session, list, run).await?
+        }
         None => {
-            let on = autocommit::requested(s, list, run).await?;
-            conditions = evaluation::run(s, list, run).await?;
+            let on = autocommit::requested(session, list, run).await?;
+            conditions = evaluation::run(session, list, run).await?;
             if let Some(on) = on {
-                autocommit::apply(s, on).await?;
+                autocommit::apply(session, on).await?;
             }
         }
     }
@@ -65,12 +67,12 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
     };
     let ok = OkPacket {
         warnings,
-        session_state: session_tracking::report(s, list, run).await?,
+        session_state: session_tracking::report(session, list, run).await?,
         ..Default::default()
     };
     Ok(Outcome {
         conditions,
-        ..s.ok_with(ok, run.more)
+        ..session.ok_with(ok, run.more)
     })
 }
 
@@ -96,8 +98,8 @@ fn is_negative_zero(value: &[u8]) -> bool {
 }
 
 /// Returns the key under which the settings store an assignment's target.
-fn variable_of(a: &Assignment) -> String {
-    match &a.target {
+fn variable_of(assignment: &Assignment) -> String {
+    match &assignment.target {
         SetTarget::UserVariable(name) => format!("@{name}"),
         SetTarget::Session(name) => name.clone(),
         _ => String::new(),
@@ -106,15 +108,15 @@ fn variable_of(a: &Assignment) -> String {
 
 /// Records SET TRANSACTION for the next transaction.
 fn next_transaction(
-    s: &mut Session,
+    session: &mut Session,
     isolation: Option<String>,
     read_only: Option<bool>,
 ) -> Result<(), ExecError> {
-    if s.branches.in_transaction() {
+    if session.branches.in_transaction() {
         return Err(SettingError::InTransaction.into());
     }
     // Characteristics that are not named keep the values of an earlier SET TRANSACTION.
-    let next = s.branches.next.get_or_insert_default();
+    let next = session.branches.next.get_or_insert_default();
     next.isolation = isolation.or(next.isolation.take());
     next.read_only = read_only.or(next.read_only);
     Ok(())

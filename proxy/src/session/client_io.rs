@@ -43,8 +43,8 @@ pub(crate) enum ReadEnd {
     BadFrame(ProtocolError),
 }
 
-fn bad_front(e: PacketError) -> ReadEnd {
-    ReadEnd::Bad(match e {
+fn bad_front(error: PacketError) -> ReadEnd {
+    ReadEnd::Bad(match error {
         PacketError::OutOfOrder { got, expected } => {
             ProtocolError::PacketsOutOfOrder { got, expected }
         }

@@ -109,8 +109,8 @@ impl From<ShardError> for ExecError {
 }
 
 impl From<MetaError> for ExecError {
-    fn from(e: MetaError) -> Self {
-        let e = match e {
+    fn from(error: MetaError) -> Self {
+        let e = match error {
             MetaError::Rejected(Rejected::Exists(what)) => MetadataError::ObjectExists { what },
             MetaError::Rejected(Rejected::Missing(what)) => MetadataError::ObjectMissing { what },
             MetaError::Rejected(Rejected::Busy(job, object, statement)) => {
@@ -137,8 +137,8 @@ impl From<MetaError> for ExecError {
 }
 
 impl From<IdError> for ExecError {
-    fn from(e: IdError) -> Self {
-        let e = match e {
+    fn from(error: IdError) -> Self {
+        let e = match error {
             IdError::Full(max) => InsertError::IdsExhausted { max },
             IdError::Unavailable(why) => InsertError::IdsUnavailable { why },
         };

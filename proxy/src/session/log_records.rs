@@ -33,7 +33,7 @@ impl Session {
     pub(super) fn traced(
         &self,
         context: TraceContext,
-        m: &Measurement<'_>,
+        measurement: &Measurement<'_>,
         running: &RunningStatement,
         calls: &[ShardCall],
     ) -> TracedStatement {
@@ -44,18 +44,18 @@ impl Session {
         TracedStatement {
             context,
             span: 0,
-            at_ms: m.at_ms,
-            total_us: m.total_us,
+            at_ms: measurement.at_ms,
+            total_us: measurement.total_us,
             plan_us: micros(planned.unwrap_or(Duration::ZERO)),
-            wait_us: m.wait_us,
-            client_us: m.client_us,
-            merge_us: m.merge_us,
+            wait_us: measurement.wait_us,
+            client_us: measurement.client_us,
+            merge_us: measurement.merge_us,
             calls: self.shard_times(running, calls),
             text: digest_text_of(running.digest.as_deref()),
             database: client.database.name().unwrap_or_default().to_string(),
-            user: m.user.to_string(),
-            shards: m.shards.iter().map(name).collect(),
-            error: m.error,
+            user: measurement.user.to_string(),
+            shards: measurement.shards.iter().map(name).collect(),
+            error: measurement.error,
         }
     }
 
@@ -81,7 +81,7 @@ impl Session {
     /// Builds the slow log record of a statement, with its diagnosis.
     pub(super) fn slow_statement(
         &self,
-        m: &Measurement<'_>,
+        measurement: &Measurement<'_>,
         running: &mut RunningStatement,
         calls: &[ShardCall],
     ) -> SlowStatement {
@@ -95,9 +95,9 @@ impl Session {
         let samples = client.info.take_samples();
         let mut slow = SlowStatement {
             number: 0,
-            at_ms: m.at_ms,
+            at_ms: measurement.at_ms,
             session: client.info.id,
-            user: m.user.to_string(),
+            user: measurement.user.to_string(),
             host: client.info.host.clone(),
             database: client.database.name().unwrap_or_default().to_string(),
             digest: digest.map(|d| d.id),
@@ -106,20 +106,20 @@ impl Session {
             } else {
                 digest_text_of(digest)
             },
-            total_us: m.total_us,
-            wait_us: m.wait_us,
+            total_us: measurement.total_us,
+            wait_us: measurement.wait_us,
             pool_wait_us: micros(self.client.statement.calls.pool_wait.get()),
-            client_us: m.client_us,
-            merge_us: m.merge_us,
-            rows_sent: m.rows_sent,
-            rows_changed: m.rows_changed,
-            bytes: m.bytes,
-            error: m.error,
-            shards: m.shards.iter().map(name).collect(),
+            client_us: measurement.client_us,
+            merge_us: measurement.merge_us,
+            rows_sent: measurement.rows_sent,
+            rows_changed: measurement.rows_changed,
+            bytes: measurement.bytes,
+            error: measurement.error,
+            shards: measurement.shards.iter().map(name).collect(),
             waits,
             plan: std::mem::take(&mut running.plan),
             transaction: self.branches.transaction.gid().map(|g| g.to_string()),
-            evidence: samples.and_then(|samples| samples.finish(m.total_us)),
+            evidence: samples.and_then(|samples| samples.finish(measurement.total_us)),
             diagnosis: None,
         };
         slow.diagnosis = stats::diagnose(&slow);

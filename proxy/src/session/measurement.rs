@@ -126,7 +126,7 @@ impl Session {
         self.note_measured(m, running, &calls.all());
     }
 
-    fn audit_dml(&self, audited: &AuditedDml, m: &Measurement<'_>) {
+    fn audit_dml(&self, audited: &AuditedDml, measurement: &Measurement<'_>) {
         let what = || {
             let text = if audited.includes_literals {
                 self.client.info.redacted_statement()
@@ -134,51 +134,52 @@ impl Session {
                 audited.digest.text.to_string()
             };
             let tables = audited.tables.clone();
-            let rows = m.rows_changed + m.rows_sent;
-            ((text, m.error), Some(DmlDetail { tables, rows }))
+            let rows = measurement.rows_changed + measurement.rows_sent;
+            ((text, measurement.error), Some(DmlDetail { tables, rows }))
         };
         let statistics = &self.worker.shared.statistics;
-        let who = (m.user, &*self.client.info);
+        let who = (measurement.user, &*self.client.info);
         statistics.audit_with(AuditEvent::Dml, who, what);
     }
 
     /// Writes a statement's measurements to the trace, audit log, statistics and slow log.
     fn note_measured(
         &self,
-        mut m: Measurement<'_>,
+        mut measurement: Measurement<'_>,
         mut running: RunningStatement,
         calls: &[ShardCall],
     ) {
         let recorder = &self.worker.recorder;
         let statistics = &self.worker.shared.statistics;
         if let (Some(context), Some(traces)) = (running.trace, &statistics.traces) {
-            traces.put(self.traced(context, &m, &running, calls));
+            traces.put(self.traced(context, &measurement, &running, calls));
         }
         if let Some(event) = running.event {
-            let what = || (digest_text_of(running.digest.as_deref()), m.error);
-            let who = (m.user, &*self.client.info);
+            let what = || (digest_text_of(running.digest.as_deref()), measurement.error);
+            let who = (measurement.user, &*self.client.info);
             statistics.audit(event, who, what);
         } else if let Some(audited) = &running.audited {
-            self.audit_dml(audited, &m);
+            self.audit_dml(audited, &measurement);
         }
-        if m.error == Some(DEADLOCK) {
-            statistics.report_deadlock_victim(self.deadlock_victim(m.at_ms, calls));
+        if measurement.error == Some(DEADLOCK) {
+            statistics.report_deadlock_victim(self.deadlock_victim(measurement.at_ms, calls));
         }
         let digest = running.digest.as_ref().map(|d| d.id);
-        m.is_slow = m.total_us >= statistics.slow.threshold_us(m.user, digest);
+        measurement.is_slow =
+            measurement.total_us >= statistics.slow.threshold_us(measurement.user, digest);
         let catalog = || self.worker.catalog();
-        if !m.is_slow {
-            recorder.add(&running, &m, catalog);
+        if !measurement.is_slow {
+            recorder.add(&running, &measurement, catalog);
         } else if running
             .is_logged
-            .unwrap_or_else(|| recorder.has_room(m.at_ms / 1_000))
+            .unwrap_or_else(|| recorder.has_room(measurement.at_ms / 1_000))
         {
-            let slow = self.slow_statement(&m, &mut running, calls);
-            m.cause = slow.diagnosis.as_ref().map(|d| d.cause);
-            recorder.add(&running, &m, catalog);
+            let slow = self.slow_statement(&measurement, &mut running, calls);
+            measurement.cause = slow.diagnosis.as_ref().map(|d| d.cause);
+            recorder.add(&running, &measurement, catalog);
             recorder.log_slow(slow);
         } else {
-            recorder.add(&running, &m, catalog);
+            recorder.add(&running, &measurement, catalog);
             statistics.count_dropped();
         }
     }

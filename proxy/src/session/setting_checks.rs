@@ -50,13 +50,16 @@ pub(crate) fn check_supported(settings: &Settings) -> Result<(), ExecError> {
 }
 
 /// Stores settings in the session. Each connection receives them with its next statement.
-pub(crate) fn store_settings(s: &mut Session, pairs: &[(String, String)]) -> Result<(), ExecError> {
-    let mut settings = (*s.client.settings.all).clone();
+pub(crate) fn store_settings(
+    session: &mut Session,
+    pairs: &[(String, String)],
+) -> Result<(), ExecError> {
+    let mut settings = (*session.client.settings.all).clone();
     for (name, value) in pairs {
         settings.set(name, value);
     }
     check_size(&settings)?;
-    s.client.settings.put(&s.worker, settings);
+    session.client.settings.put(&session.worker, settings);
     Ok(())
 }
 

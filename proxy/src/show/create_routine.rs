@@ -11,8 +11,12 @@ use shard::ConnClass;
 use shard::account::AccountId;
 
 /// Returns true if the user may define routines in the database, or read all databases.
-fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<bool, ExecError> {
-    let grants = s.client.privileges(run.catalog)?;
+fn may_see_body(
+    session: &Session,
+    database: Option<&str>,
+    run: Run<'_>,
+) -> Result<bool, ExecError> {
+    let grants = session.client.privileges(run.catalog)?;
     let defines = PrivilegeSet::of(&[Privilege::CreateRoutine, Privilege::AlterRoutine]);
     Ok(grants.global().has(Privilege::Select)
         || database.is_some_and(|d| grants.on_database(d).has_any(defines)))
@@ -20,22 +24,22 @@ fn may_see_body(s: &Session, database: Option<&str>, run: Run<'_>) -> Result<boo
 
 /// Runs the statement on the shard and relays the response.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     database: Option<&str>,
     run: Run<'_>,
 ) -> ExecResult {
-    let pool = s.worker.ready_pool(shard).await?;
-    let class = if may_see_body(s, database, run)? {
+    let pool = session.worker.ready_pool(shard).await?;
+    let class = if may_see_body(session, database, run)? {
         ConnClass {
             account: AccountId::OWN,
-            ..s.client.class
+            ..session.client.class
         }
     } else {
-        s.client.class
+        session.client.class
     };
-    let settings = &s.client.settings.plain;
-    let database = s.client.database.on_servers();
+    let settings = &session.client.settings.plain;
+    let database = session.client.database.on_servers();
     let mut lease = pool.lease(class, settings, database).await?;
     let conn = lease.conn()?;
     conn.plan_session(settings, database);
@@ -43,10 +47,11 @@ pub(crate) async fn run(
         return Err(ExecError::Server(err));
     }
     let options = RelayOptions {
-        status_set: run.more | s.status(),
+        status_set: run.more | session.status(),
         ..Default::default()
     };
-    let end = leased::relay_aside(&mut s.io, conn, &s.client.info, options, &pool).await?;
+    let end =
+        leased::relay_aside(&mut session.io, conn, &session.client.info, options, &pool).await?;
     conn.note_possible_locks();
     let mut outcome = end.outcome();
     outcome.shards.push(shard);

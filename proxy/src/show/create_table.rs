@@ -11,8 +11,8 @@ use schema::rule_clause::shard_by_clause;
 
 /// Returns true if the proxy can modify the result. Results in a character set other than UTF-8, and results
 /// of prepared statements, are passed through unchanged.
-pub(super) fn can_modify_result(s: &Session, run: Run<'_>) -> bool {
-    let settings = &s.client.settings.all;
+pub(super) fn can_modify_result(session: &Session, run: Run<'_>) -> bool {
+    let settings = &session.client.settings.all;
     let charset = settings
         .get("character_set_results")
         .map(|c| c.trim_matches('\''));
@@ -23,14 +23,14 @@ pub(super) fn can_modify_result(s: &Session, run: Run<'_>) -> bool {
 
 /// Runs the statement on the session's own connection, since a temporary table may shadow the name.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     (shard, table): (ShardId, &Table),
     run: Run<'_>,
 ) -> ExecResult {
-    if !can_modify_result(s, run) || shard_by_clause(run.catalog, table).is_none() {
-        return leased::run(s, shard, None, run).await;
+    if !can_modify_result(session, run) || shard_by_clause(run.catalog, table).is_none() {
+        return leased::run(session, shard, None, run).await;
     }
-    let mut set = leased::query_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = leased::query_rows(session, shard, &String::from_utf8_lossy(run.text)).await?;
     let definition = set
         .rows
         .first_mut()
@@ -44,5 +44,5 @@ pub(crate) async fn run(
         definition.push(' ');
         definition.push_str(&clause);
     }
-    Ok(send_result(s, &set, run))
+    Ok(send_result(session, &set, run))
 }

@@ -10,9 +10,9 @@ use shard::ServerConn;
 use wire::resultset::ResultSet;
 
 /// Runs the statement on the session's own connection, so that the shard checks the user's privileges.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
     let show = async |conn: &mut ServerConn| leased::result_of(conn, run.text).await;
-    let (columns, mut rows) = leased::ask(s, shard, show).await?;
+    let (columns, mut rows) = leased::ask(session, shard, show).await?;
     for value in rows.iter_mut().flatten().flatten() {
         *value = strip_bytes(value).into_owned();
     }
@@ -21,5 +21,5 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
         rows,
         warnings: 0,
     };
-    Ok(super::send_listing(s, &set, &[shard], run))
+    Ok(super::send_listing(session, &set, &[shard], run))
 }

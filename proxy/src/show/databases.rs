@@ -12,16 +12,16 @@ use router::plan::utility::listing;
 use sql::cursor::Cursor;
 
 /// Runs the statement on `shard` with an added visibility filter.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
-    let mode = s.client.settings.mode;
-    let grants = s.client.privileges(run.catalog)?;
+pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
+    let mode = session.client.settings.mode;
+    let grants = session.client.privileges(run.catalog)?;
     let all = run.catalog.databases.keys().map(String::as_str);
     let visible = (!grants.is_superuser()).then(|| all.filter(|d| grants.may_use(d)).collect());
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = 2;
     let condition = filter_clause::of(c, "Database")?;
-    if c.is_word("LIKE") && s.client.settings.is_utf8() {
-        return like(s, shard, visible, run).await;
+    if c.is_word("LIKE") && session.client.settings.is_utf8() {
+        return like(session, shard, visible, run).await;
     }
     let text = listing::databases(visible, mode.no_backslash_escapes, &condition);
     let request = Request::Query(text.into_bytes().into());
@@ -29,14 +29,14 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
         status_set: run.more,
         ..Default::default()
     };
-    let (outcome, _) = leased::exchange(s, shard, &request, run.plan.flags, options).await?;
+    let (outcome, _) = leased::exchange(session, shard, &request, run.plan.flags, options).await?;
     Ok(outcome)
 }
 
 /// Sends SHOW DATABASES LIKE unchanged and filters the rows. As a condition the pattern would ignore case,
 /// and would be missing from the column name.
 async fn like(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     visible: Option<Vec<&str>>,
     run: Run<'_>,
@@ -46,7 +46,7 @@ async fn like(
         None => name != "mysql",
     };
     let mut set =
-        super::tables::query_listing(s, shard, &String::from_utf8_lossy(run.text)).await?;
+        super::tables::query_listing(session, shard, &String::from_utf8_lossy(run.text)).await?;
     set.rows.retain(|row| row.iter().flatten().all(is_shown));
-    Ok(super::send_listing(s, &set, &[shard], run))
+    Ok(super::send_listing(session, &set, &[shard], run))
 }

@@ -16,12 +16,16 @@ const UNSIGNED: u16 = 32;
 const BINARY: u16 = 128;
 
 /// Responds from the diagnostics area of the previous statement.
-pub(crate) async fn run(s: &mut Session, request: DiagnosticsKind, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    session: &mut Session,
+    request: DiagnosticsKind,
+    run: Run<'_>,
+) -> ExecResult {
     if matches!(request, DiagnosticsKind::Warnings | DiagnosticsKind::Errors) {
-        refetch_warnings(s).await?;
+        refetch_warnings(session).await?;
     }
-    let set = rows(s, request, limit(run))?;
-    let outcome = super::send_result(s, &set, run);
+    let set = rows(session, request, limit(run))?;
+    let outcome = super::send_result(session, &set, run);
     if matches!(
         request,
         DiagnosticsKind::WarningCount | DiagnosticsKind::ErrorCount
@@ -37,16 +41,16 @@ pub(crate) async fn run(s: &mut Session, request: DiagnosticsKind, run: Run<'_>)
 }
 
 /// Fetches the warnings of a query that ran on a pipelined connection, by running it again on a leased one.
-pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
-    let Some(read) = s.client.last.diagnostics.saved_read.take() else {
+pub(crate) async fn refetch_warnings(session: &mut Session) -> Result<(), ExecError> {
+    let Some(read) = session.client.last.diagnostics.saved_read.take() else {
         return Ok(());
     };
     // Use the query's own settings; the session's may have changed since.
     let settings = &read.settings;
     let database = read.database.as_ref();
-    let class = s.client.class;
+    let class = session.client.class;
     let rerun = async {
-        let mut lease = s
+        let mut lease = session
             .worker
             .lease(read.shard, class, settings, database)
             .await?;
@@ -55,8 +59,8 @@ pub(crate) async fn refetch_warnings(s: &mut Session) -> Result<(), ExecError> {
         conn.read_response(Expect::Result).await?;
         fetch(conn).await
     };
-    let fetched = s.cancellable(rerun).await?;
-    s.client.last.diagnostics = fetched?;
+    let fetched = session.cancellable(rerun).await?;
+    session.client.last.diagnostics = fetched?;
     Ok(())
 }
 
@@ -90,12 +94,12 @@ fn limit(run: Run<'_>) -> (usize, usize) {
 }
 
 fn rows(
-    s: &Session,
+    session: &Session,
     request: DiagnosticsKind,
     (skip, count): (usize, usize),
 ) -> Result<ResultSet, ExecError> {
     let mut set = ResultSet::default();
-    let d = &s.client.last.diagnostics;
+    let d = &session.client.last.diagnostics;
     match request {
         DiagnosticsKind::WarningCount => {
             set.columns = vec![count_column("@@session.warning_count")];

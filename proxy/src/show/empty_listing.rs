@@ -14,7 +14,7 @@ const REPLICATION: &str = "each shard has its own replicas; use SHOW INSTANCES";
 const PROFILES: &str = "profiling is not supported; use EXPLAIN SHARD or shardwright.slow_log";
 
 /// Sends the listing's leading columns without rows.
-pub(crate) fn run(s: &mut Session, listing: EmptyListing, run: Run<'_>) -> Outcome {
+pub(crate) fn run(session: &mut Session, listing: EmptyListing, run: Run<'_>) -> Outcome {
     let (columns, why) = match listing {
         EmptyListing::BinlogStatus => ("File Position Binlog_Do_DB Binlog_Ignore_DB", BINLOGS),
         EmptyListing::Binlogs => ("Log_name File_size", BINLOGS),
@@ -29,5 +29,5 @@ pub(crate) fn run(s: &mut Session, listing: EmptyListing, run: Run<'_>) -> Outco
     let mut warnings = Diagnostics::default();
     warnings.add_warning(format!("the result is empty, because {why}"));
     let set = ResultSet::with_text_columns(&Vec::from_iter(columns.split(' ')));
-    send_partial_result(s, set, warnings, run)
+    send_partial_result(session, set, warnings, run)
 }

@@ -22,16 +22,16 @@ use sql::Statement;
 use wire::resultset::ResultSet;
 
 /// Plans the statement that starts at token `at`, and sends the plan as a result set.
-pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let text = run.text_from(at);
-    let explained = PlannedText::new(s, run.catalog, text)?;
+    let explained = PlannedText::new(session, run.catalog, text)?;
     let mut words = run.lexed.tokens.iter().take(at);
     if words.any(|t| is_word(run.text, *t, b"ANALYZE")) {
         return match &explained.plan.plan {
             Plan::Query(f)
                 if f.access == Access::Read && explained.plan.statement == Statement::Query =>
             {
-                analyze(s, text, run).await
+                analyze(session, text, run).await
             }
             Plan::Refuse(refusal) => Err(refusal.clone().into()),
             _ => Err(ReadError::AnalyzeShardNeedsQuery.into()),
@@ -39,16 +39,17 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     }
     let mut choice = PlanChoice::default();
     if let Plan::Query(f) = &explained.plan.plan {
-        choice = plan_choice::choose(s, f, choice, explained.in_place_of(run)).await?;
+        choice = plan_choice::choose(session, f, choice, explained.in_place_of(run)).await?;
     }
     let lexed = explained.lexed;
-    let ctx = s.client.plan_context(&s.worker, run.catalog);
+    let ctx = session.client.plan_context(&session.worker, run.catalog);
     let mut planned = PlannedStatement::of(ctx, text, &lexed);
-    if let Err(refusal) = check_safe_update(&s.worker, &WriteSet::of(&planned, text, &lexed)) {
+    if let Err(refusal) = check_safe_update(&session.worker, &WriteSet::of(&planned, text, &lexed))
+    {
         planned.plan = Plan::Refuse(refusal);
     }
-    let mut cx = run.route_context(s);
-    cx.args.context = s.client.settings.value_context(&s.worker, true);
+    let mut cx = run.route_context(session);
+    cx.args.context = session.client.settings.value_context(&session.worker, true);
     cx.session.choice = choice;
     cx.args.text = text;
     cx.args.tokens = &lexed.tokens;
@@ -66,10 +67,10 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
         set.row([item, value]);
     }
     let sent = sent.as_ref().map_or(text, String::as_bytes);
-    if let Some(line) = translation(s, &planned, sent, run).await? {
+    if let Some(line) = translation(session, &planned, sent, run).await? {
         set.row(line);
     }
-    let reads = replica_read::preference(s, &planned, text, &lexed.tokens);
+    let reads = replica_read::preference(session, &planned, text, &lexed.tokens);
     if !reads.is_primary() {
         set.row(["read preference".to_string(), reads.to_string()]);
     }
@@ -78,12 +79,12 @@ pub(crate) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     if let Ok(Some(advice)) = sql::budget::within(lexed.tokens.len(), advise) {
         set.row(["advice".to_string(), advice]);
     }
-    Ok(send_result(s, &set, run))
+    Ok(send_result(session, &set, run))
 }
 
 /// Returns the row that shows how a PostgreSQL shard would run the statement, if one has its rows.
 async fn translation(
-    s: &Session,
+    session: &Session,
     planned: &PlannedStatement,
     text: &[u8],
     run: Run<'_>,
@@ -105,7 +106,7 @@ async fn translation(
     else {
         return Ok(None);
     };
-    let mut lease = s.lease_aside(shard).await?;
+    let mut lease = session.lease_aside(shard).await?;
     let conn = lease.conn()?;
     conn.confirm().await?;
     let (item, value) = match conn
@@ -123,15 +124,15 @@ async fn translation(
 }
 
 /// Runs a query, discards its rows, and sends a row for each operator.
-async fn analyze(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
-    s.client.statement.profile.start();
-    let profiled = s.client.statement.profile.enter("statement", b"");
-    let done = run_substitute(s, text, run.with_sink(&DiscardSink)).await;
+async fn analyze(session: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
+    session.client.statement.profile.start();
+    let profiled = session.client.statement.profile.enter("statement", b"");
+    let done = run_substitute(session, text, run.with_sink(&DiscardSink)).await;
     if let Ok(outcome) = &done {
-        let profile = &s.client.statement.profile;
+        let profile = &session.client.statement.profile;
         profile.leave(profiled, &outcome.shards, outcome.output());
     }
-    let nodes = s.client.statement.profile.finish();
+    let nodes = session.client.statement.profile.finish();
     done?.into_result()?;
     let mut set =
         ResultSet::with_text_columns(&["Operator", "Shards", "Rows", "Bytes", "Time_ms", "Detail"]);
@@ -151,5 +152,5 @@ async fn analyze(s: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult {
             node.detail,
         ]);
     }
-    Ok(send_result(s, &set, run))
+    Ok(send_result(session, &set, run))
 }

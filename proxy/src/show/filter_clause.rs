@@ -7,24 +7,31 @@ use sql::{Op, TokenKind};
 
 /// Converts the clause to an ` AND ...` condition that cannot escape its parentheses; empty if there is no
 /// clause. LIKE applies to `column`.
-pub(crate) fn of(mut c: Cursor<'_>, column: &str) -> Result<String, ExecError> {
+pub(crate) fn of(mut cursor: Cursor<'_>, column: &str) -> Result<String, ExecError> {
     let syntax_error = || Refusal::syntax("expected LIKE 'pattern' or WHERE condition after SHOW");
-    let text = |from: usize, to: usize| String::from_utf8_lossy(&c.text[from..to]).into_owned();
-    if c.at_end() {
+    let text =
+        |from: usize, to: usize| String::from_utf8_lossy(&cursor.text[from..to]).into_owned();
+    if cursor.at_end() {
         return Ok(String::new());
     }
-    let start = c.position();
-    if c.eat("LIKE") {
-        c.string().filter(|_| c.at_end()).ok_or_else(syntax_error)?;
-        return Ok(format!(" AND `{column}` {}", text(start, c.end_of_last())));
+    let start = cursor.position();
+    if cursor.eat("LIKE") {
+        cursor
+            .string()
+            .filter(|_| cursor.at_end())
+            .ok_or_else(syntax_error)?;
+        return Ok(format!(
+            " AND `{column}` {}",
+            text(start, cursor.end_of_last())
+        ));
     }
-    if !c.eat("WHERE") {
+    if !cursor.eat("WHERE") {
         return Err(syntax_error().into());
     }
-    let start = c.position();
+    let start = cursor.position();
     let mut depth = 0usize;
-    while !c.at_end() {
-        match c.next().map(|t| t.kind) {
+    while !cursor.at_end() {
+        match cursor.next().map(|t| t.kind) {
             Some(TokenKind::Op(Op::LParen)) => depth += 1,
             Some(TokenKind::Op(Op::RParen)) => {
                 depth = depth.checked_sub(1).ok_or_else(syntax_error)?
@@ -35,5 +42,5 @@ pub(crate) fn of(mut c: Cursor<'_>, column: &str) -> Result<String, ExecError> {
     if depth > 0 {
         return Err(syntax_error().into());
     }
-    Ok(format!(" AND ({})", text(start, c.end_of_last())))
+    Ok(format!(" AND ({})", text(start, cursor.end_of_last())))
 }

@@ -8,10 +8,11 @@ use router::bind::explain::placement_text;
 use wire::resultset::ResultSet;
 
 /// Lists the unique keys that have or need a global index, in one database or in all that the user may see.
-pub(crate) fn run(s: &mut Session, database: Option<&str>, run: Run<'_>) -> ExecResult {
+pub(crate) fn run(session: &mut Session, database: Option<&str>, run: Run<'_>) -> ExecResult {
     let catalog = run.catalog;
     if let Some(name) = database
-        && !(catalog.databases.contains_key(name) && s.client.can_see_database(catalog, name)?)
+        && !(catalog.databases.contains_key(name)
+            && session.client.can_see_database(catalog, name)?)
     {
         return Err(ClientError::unknown_database(name).into());
     }
@@ -20,7 +21,7 @@ pub(crate) fn run(s: &mut Session, database: Option<&str>, run: Run<'_>) -> Exec
     for table in catalog.visible_tables() {
         let name = &table.name;
         let is_listed = database.is_none_or(|d| d == name.database);
-        if !is_listed || !s.client.can_see_table(catalog, name)? {
+        if !is_listed || !session.client.can_see_table(catalog, name)? {
             continue;
         }
         for key in table.indexed_keys() {
@@ -45,5 +46,5 @@ pub(crate) fn run(s: &mut Session, database: Option<&str>, run: Run<'_>) -> Exec
             ]);
         }
     }
-    Ok(super::send_result(s, &set, run))
+    Ok(super::send_result(session, &set, run))
 }

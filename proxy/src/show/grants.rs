@@ -11,14 +11,18 @@ use sql::account::{NamedUser, RoleChoice};
 use wire::resultset::ResultSet;
 
 /// Returns the account that a statement names, if the session may see it.
-fn visible_account(s: &Session, catalog: &Catalog, of: &NamedUser) -> Result<UserName, ExecError> {
-    let own = s.client.user.account();
+fn visible_account(
+    session: &Session,
+    catalog: &Catalog,
+    of: &NamedUser,
+) -> Result<UserName, ExecError> {
+    let own = session.client.user.account();
     let account = account_name(of, &own);
-    let grants = s.client.privileges(catalog)?;
+    let grants = session.client.privileges(catalog)?;
     let key = account.key();
     let own_roles = catalog
         .user(&own)
-        .filter(|_| s.client.user.is_catalog_user())
+        .filter(|_| session.client.user.is_catalog_user())
         .map(|user| user.roles.keys());
     let is_own = account == own
         || catalog
@@ -36,10 +40,10 @@ fn visible_account(s: &Session, catalog: &Catalog, of: &NamedUser) -> Result<Use
 }
 
 /// Sends the statement that creates the account `of`, without its password.
-pub(crate) fn create_user(s: &mut Session, of: &NamedUser, run: Run<'_>) -> ExecResult {
-    let account = visible_account(s, run.catalog, of)?;
+pub(crate) fn create_user(session: &mut Session, of: &NamedUser, run: Run<'_>) -> ExecResult {
+    let account = visible_account(session, run.catalog, of)?;
     let policy = match run.catalog.user(&account).filter(|user| !user.is_role) {
-        _ if s.worker.shared.users.is_config_user(&account.key()) => LoginPolicy::default(),
+        _ if session.worker.shared.users.is_config_user(&account.key()) => LoginPolicy::default(),
         Some(user) => user.policy.clone(),
         None => {
             return Err(PrivilegeError::UserOperationFailed {
@@ -53,23 +57,23 @@ pub(crate) fn create_user(s: &mut Session, of: &NamedUser, run: Run<'_>) -> Exec
     let title = format!("CREATE USER for {}@{}", account.name, account.host);
     let mut set = ResultSet::with_text_columns(&[title.as_str()]);
     set.row([show_grants::create_user(&account, &policy)]);
-    Ok(send_result(s, &set, run))
+    Ok(send_result(session, &set, run))
 }
 
 /// Sends the grants of the account `of`, with the privileges of the roles `using`.
 pub(crate) fn run(
-    s: &mut Session,
+    session: &mut Session,
     of: &NamedUser,
     using: &[NamedUser],
     run: Run<'_>,
 ) -> ExecResult {
     let catalog = run.catalog;
-    let mariadb = s.worker.flavor.get().mariadb;
-    let account = visible_account(s, catalog, of)?;
+    let mariadb = session.worker.flavor.get().mariadb;
+    let account = visible_account(session, catalog, of)?;
     let key = account.key();
     let user = catalog.user(&account);
     let rows = match user {
-        _ if s.worker.shared.users.is_config_user(&key) => {
+        _ if session.worker.shared.users.is_config_user(&key) => {
             show_grants::of_superuser(&account, mariadb)
         }
         Some(user) => {
@@ -80,7 +84,7 @@ pub(crate) fn run(
                 mariadb,
             )?;
             if of.name.is_none() && using.is_empty() {
-                active.clone_from(s.client.access.roles());
+                active.clone_from(session.client.access.roles());
             }
             show_grants::of_user(catalog, &key, user, &active, mariadb)
         }
@@ -97,5 +101,5 @@ pub(crate) fn run(
     };
     let mut set = ResultSet::with_text_columns(&[title.as_str()]);
     rows.into_iter().for_each(|row| set.row([row]));
-    Ok(send_result(s, &set, run))
+    Ok(send_result(session, &set, run))
 }

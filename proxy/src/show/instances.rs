@@ -5,7 +5,7 @@ use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 /// Lists the primary and the replicas of each shard, as this proxy observes them.
-pub(crate) fn rows(s: &Session) -> ResultSet {
+pub(crate) fn rows(session: &Session) -> ResultSet {
     let names = [
         "Instance",
         "Shard",
@@ -20,8 +20,8 @@ pub(crate) fn rows(s: &Session) -> ResultSet {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[4] = ResultColumn::number("Port", true);
-    let shared = &s.worker.shared;
-    let catalog = s.worker.catalog();
+    let shared = &session.worker.shared;
+    let catalog = session.worker.catalog();
     for shard in catalog.shards.values() {
         for instance in shard.instances() {
             let seen = shared

@@ -12,10 +12,10 @@ use wire::resultset::ResultSet;
 const INFO_CHARS: usize = 100;
 
 /// Lists the sessions that the user may see.
-pub(crate) async fn run(s: &mut Session, full: bool, run: Run<'_>) -> ExecResult {
-    let asked = proxy_sessions::query_all_proxies(s, run).await?;
+pub(crate) async fn run(session: &mut Session, full: bool, run: Run<'_>) -> ExecResult {
+    let asked = proxy_sessions::query_all_proxies(session, run).await?;
     Ok(proxy_sessions::send_rows(
-        s,
+        session,
         rows(&asked, full),
         &asked,
         run,
@@ -51,7 +51,7 @@ fn rows(asked: &PeerReplies<Vec<SessionView>>, full: bool) -> ResultSet {
     set
 }
 
-fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
+fn row(session_view: &SessionView, full: bool) -> Vec<Option<String>> {
     let truncate = |text: &String| {
         if full {
             text.clone()
@@ -60,14 +60,14 @@ fn row(s: &SessionView, full: bool) -> Vec<Option<String>> {
         }
     };
     vec![
-        Some(s.id.to_string()),
-        Some(s.user.clone()),
-        Some(s.host.clone()),
-        Some(s.database.clone()).filter(|d| !d.is_empty()),
-        Some(s.command.clone()),
-        Some(s.seconds.to_string()),
+        Some(session_view.id.to_string()),
+        Some(session_view.user.clone()),
+        Some(session_view.host.clone()),
+        Some(session_view.database.clone()).filter(|d| !d.is_empty()),
+        Some(session_view.command.clone()),
+        Some(session_view.seconds.to_string()),
         Some(String::new()),
-        s.statement.as_ref().map(truncate),
+        session_view.statement.as_ref().map(truncate),
     ]
 }
 

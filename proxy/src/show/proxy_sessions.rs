@@ -10,32 +10,33 @@ use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 /// Lists the sessions that the user may see, with their transaction state and pinned connections.
-pub(crate) async fn run(s: &mut Session, run: Run<'_>) -> ExecResult {
-    let replies = query_all_proxies(s, run).await?;
-    Ok(send_rows(s, rows(&replies), &replies, run))
+pub(crate) async fn run(session: &mut Session, run: Run<'_>) -> ExecResult {
+    let replies = query_all_proxies(session, run).await?;
+    Ok(send_rows(session, rows(&replies), &replies, run))
 }
 
 /// Asks every proxy for the sessions that the user may see.
 pub(super) async fn query_all_proxies(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
 ) -> Result<PeerReplies<Vec<SessionView>>, ExecError> {
-    let visible_to = if s
+    let visible_to = if session
         .client
         .has_global(run.catalog, catalog::Privilege::Process)
     {
         peers::SessionScope::All
     } else {
-        s.client.kill_scope(run.catalog)?
+        session.client.kill_scope(run.catalog)?
     };
-    let peers = s.worker.shared.peers.clone();
-    s.cancellable(peers.call_all(SessionsRequest { visible_to }))
+    let peers = session.worker.shared.peers.clone();
+    session
+        .cancellable(peers.call_all(SessionsRequest { visible_to }))
         .await
 }
 
 /// Sends the rows from all proxies, with warnings if the list may be incomplete.
 pub(super) fn send_rows<T>(
-    s: &mut Session,
+    session: &mut Session,
     set: ResultSet,
     replies: &PeerReplies<T>,
     run: Run<'_>,
@@ -44,7 +45,7 @@ pub(super) fn send_rows<T>(
     for text in replies.warnings("sessions") {
         diagnostics.add_warning(text);
     }
-    super::send_partial_result(s, set, diagnostics, run)
+    super::send_partial_result(session, set, diagnostics, run)
 }
 
 fn rows(replies: &PeerReplies<Vec<SessionView>>) -> ResultSet {
@@ -78,20 +79,24 @@ fn rows(replies: &PeerReplies<Vec<SessionView>>) -> ResultSet {
     set
 }
 
-fn row(proxy: &str, s: &SessionView) -> [String; 11] {
-    let transaction = if s.in_transaction { "open" } else { "" };
+fn row(proxy: &str, session_view: &SessionView) -> [String; 11] {
+    let transaction = if session_view.in_transaction {
+        "open"
+    } else {
+        ""
+    };
     [
         proxy.to_string(),
-        s.id.to_string(),
-        s.user.clone(),
-        s.host.clone(),
-        s.database.clone(),
-        s.worker.to_string(),
-        s.command.clone(),
-        s.seconds.to_string(),
+        session_view.id.to_string(),
+        session_view.user.clone(),
+        session_view.host.clone(),
+        session_view.database.clone(),
+        session_view.worker.to_string(),
+        session_view.command.clone(),
+        session_view.seconds.to_string(),
         transaction.to_string(),
-        s.pins.clone(),
-        s.progress.clone(),
+        session_view.pins.clone(),
+        session_view.progress.clone(),
     ]
 }
 

@@ -4,9 +4,9 @@ use crate::session::{ExecError, Session};
 use wire::resultset::ResultSet;
 
 /// Lists the unfinished resharding jobs.
-pub(crate) async fn rows(s: &mut Session) -> Result<ResultSet, ExecError> {
-    let state = s.worker.shared.meta.state();
-    let state = s.cancellable(state).await??;
+pub(crate) async fn rows(session: &mut Session) -> Result<ResultSet, ExecError> {
+    let state = session.worker.shared.meta.state();
+    let state = session.cancellable(state).await??;
     let mut set = ResultSet::with_text_columns(&[
         "Job",
         "Tables",

@@ -17,8 +17,13 @@ use sql::ident::quote_string;
 use wire::resultset::ResultSet;
 
 /// Sends the variable names and values; `at` is the token index of LIKE or WHERE.
-pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) -> ExecResult {
-    let mode = s.client.settings.mode;
+pub(crate) async fn run(
+    session: &mut Session,
+    global: bool,
+    at: usize,
+    run: Run<'_>,
+) -> ExecResult {
+    let mode = session.client.settings.mode;
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = at;
     let filter = filter_clause::of(c, "Variable_name")?;
@@ -29,30 +34,31 @@ pub(crate) async fn run(s: &mut Session, global: bool, at: usize, run: Run<'_>) 
         String::from_utf8_lossy(run.text.get(from..to).unwrap_or_default()).into_owned()
     });
     let mut missing = Diagnostics::default();
-    let mut all = global_status(s, global, like.as_deref(), run, &mut missing).await?;
+    let mut all = global_status(session, global, like.as_deref(), run, &mut missing).await?;
     let readings = if global {
         Vec::new()
     } else {
-        apply_session_status(s, &mut all, &mut missing).await?
+        apply_session_status(session, &mut all, &mut missing).await?
     };
     if like.is_none() && !filter.is_empty() {
-        let done = run_substitute(s, where_text(s, &all, &filter).as_bytes(), run).await;
-        leave_out(s, &readings).await?;
+        let done =
+            run_substitute(session, where_text(session, &all, &filter).as_bytes(), run).await;
+        leave_out(session, &readings).await?;
         return done;
     }
     let mut set = ResultSet::with_text_columns(&["Variable_name", "Value"]);
     all.0.into_iter().for_each(|(n, v)| set.row([n, v]));
-    Ok(send_partial_result(s, set, missing, run))
+    Ok(send_partial_result(session, set, missing, run))
 }
 
 /// FLUSH STATUS: resets the session's counters.
-pub(crate) async fn reset_counters(s: &mut Session) -> Result<(), ExecError> {
-    s.client.counters = Counters {
+pub(crate) async fn reset_counters(session: &mut Session) -> Result<(), ExecError> {
+    session.client.counters = Counters {
         tracks_connections: true,
-        bytes_before: s.io.bytes(),
+        bytes_before: session.io.bytes(),
         ..Default::default()
     };
-    for branch in s.branches.iter_mut() {
+    for branch in session.branches.iter_mut() {
         branch.start_counting().await?;
     }
     Ok(())
@@ -60,14 +66,14 @@ pub(crate) async fn reset_counters(s: &mut Session) -> Result<(), ExecError> {
 
 /// Reads the global status of the default shard, and adds that of the others where it affects the result.
 async fn global_status(
-    s: &Session,
+    session: &Session,
     global: bool,
     like: Option<&str>,
     run: Run<'_>,
     missing: &mut Diagnostics,
 ) -> Result<StatusVariables, ExecError> {
-    let first = default_shard(s, run.catalog)?;
-    let mut all = query_shard(s, first, like).await?;
+    let first = default_shard(session, run.catalog)?;
+    let mut all = query_shard(session, first, like).await?;
     if run.catalog.shards.len() > 1 {
         // Hide the binlog position: a dump would record one shard's as that of the whole cluster.
         all.0
@@ -77,7 +83,8 @@ async fn global_status(
         return Ok(all);
     }
     let others = run.catalog.shards.iter().filter(|(id, _)| **id != first);
-    let queries = others.map(async |(id, shard)| (&shard.name, query_shard(s, *id, like).await));
+    let queries =
+        others.map(async |(id, shard)| (&shard.name, query_shard(session, *id, like).await));
     for (name, result) in join_all(queries).await {
         match result {
             Ok(part) => all.add(&part),
@@ -91,35 +98,37 @@ async fn global_status(
 }
 
 async fn query_shard(
-    s: &Session,
+    session: &Session,
     shard: ShardId,
     like: Option<&str>,
 ) -> Result<StatusVariables, ExecError> {
-    let settings = &s.client.settings.plain;
-    let leasing = s.worker.lease(shard, s.client.class, settings, None);
+    let settings = &session.client.settings.plain;
+    let leasing = session
+        .worker
+        .lease(shard, session.client.class, settings, None);
     Ok(leasing.await?.conn()?.counted(Scope::Global, like).await?)
 }
 
 /// Replaces global values with the session's own. Returns the current counters of its connections.
 async fn apply_session_status(
-    s: &mut Session,
+    session: &mut Session,
     all: &mut StatusVariables,
     notes: &mut Diagnostics,
 ) -> Result<Vec<(ShardId, StatusVariables)>, ExecError> {
     let by = |who| all.0.iter().any(|(n, _)| CountedBy::of(n) == Some(who));
     let mut readings = Vec::new();
     if by(CountedBy::Connections) {
-        if !s.client.counters.tracks_connections {
-            s.client.counters.tracks_connections = true;
+        if !session.client.counters.tracks_connections {
+            session.client.counters.tracks_connections = true;
             let text = "per-connection counters (Handler_..., Sort_..., ...) are tracked for this session \
                 from now on";
             notes.add_warning(text.to_string());
         }
-        for branch in s.branches.iter_mut() {
+        for branch in session.branches.iter_mut() {
             readings.push((branch.shard, branch.counted().await?));
         }
     }
-    let mut parts = s.branches.iter().zip(&readings);
+    let mut parts = session.branches.iter().zip(&readings);
     let mut sum = parts.next().map(|(b, (_, now))| b.counted_since(now));
     for (branch, (_, now)) in parts {
         let part = branch.counted_since(now);
@@ -128,7 +137,7 @@ async fn apply_session_status(
     for (name, value) in &mut all.0 {
         match CountedBy::of(name) {
             None => {}
-            Some(CountedBy::Proxy) => *value = proxy_value(s, name, value),
+            Some(CountedBy::Proxy) => *value = proxy_value(session, name, value),
             Some(CountedBy::Connections) => {
                 let counted = sum.as_ref().and_then(|sum| sum.get(name));
                 *value = counted.map_or_else(|| zero_like(value), str::to_string);
@@ -146,15 +155,15 @@ fn zero_like(value: &str) -> String {
     }
 }
 
-fn proxy_value(s: &Session, name: &str, value: &str) -> String {
-    let counters = &s.client.counters;
-    let (received, sent) = s.io.bytes();
-    let tls = s.io.stream.tls();
+fn proxy_value(session: &Session, name: &str, value: &str) -> String {
+    let counters = &session.client.counters;
+    let (received, sent) = session.io.bytes();
+    let tls = session.io.stream.tls();
     match name {
         "Questions" => counters.questions.to_string(),
         "Bytes_received" => (received - counters.bytes_before.0).to_string(),
         "Bytes_sent" => (sent - counters.bytes_before.1).to_string(),
-        "Compression" if s.io.is_compressed() => "ON".to_string(),
+        "Compression" if session.io.is_compressed() => "ON".to_string(),
         "Compression" => "OFF".to_string(),
         "Ssl_cipher" => tls.map(|t| t.cipher).unwrap_or_default(),
         "Ssl_version" => tls.map(|t| t.version.to_string()).unwrap_or_default(),
@@ -168,8 +177,8 @@ fn proxy_value(s: &Session, name: &str, value: &str) -> String {
     }
 }
 
-fn where_text(s: &Session, all: &StatusVariables, filter: &str) -> String {
-    let raw = s.client.settings.mode.no_backslash_escapes;
+fn where_text(session: &Session, all: &StatusVariables, filter: &str) -> String {
+    let raw = session.client.settings.mode.no_backslash_escapes;
     let row = |(name, value): &(String, String)| {
         let name = quote_string(name, raw);
         let value = quote_string(value, raw);
@@ -180,10 +189,10 @@ fn where_text(s: &Session, all: &StatusVariables, filter: &str) -> String {
 
 /// Excludes the filtering query from the session's counters: on a server, SHOW STATUS counts only itself.
 async fn leave_out(
-    s: &mut Session,
+    session: &mut Session,
     readings: &[(ShardId, StatusVariables)],
 ) -> Result<(), ExecError> {
-    for branch in s.branches.iter_mut().filter(|b| b.is_counted()) {
+    for branch in session.branches.iter_mut().filter(|b| b.is_counted()) {
         let before = readings.iter().find(|(shard, _)| *shard == branch.shard);
         match before {
             Some((_, before)) => branch.exclude_from_counters(before).await?,

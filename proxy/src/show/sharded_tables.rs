@@ -6,7 +6,7 @@ use router::bind::explain::placement_text;
 use wire::resultset::ResultSet;
 
 /// Lists the tables in the catalog that the user may see, with their placement.
-pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, ExecError> {
+pub(crate) fn rows(session: &Session, catalog: &Catalog) -> Result<ResultSet, ExecError> {
     let names = [
         "Database",
         "Table",
@@ -19,7 +19,7 @@ pub(crate) fn rows(s: &Session, catalog: &Catalog) -> Result<ResultSet, ExecErro
     ];
     let mut set = ResultSet::with_text_columns(&names);
     for t in catalog.visible_tables() {
-        if !s.client.can_see_table(catalog, &t.name)? {
+        if !session.client.can_see_table(catalog, &t.name)? {
             continue;
         }
         let (kind, key, shards) = placement_text(catalog, &t.placement);

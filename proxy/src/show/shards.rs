@@ -6,7 +6,7 @@ use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 /// Lists the shards with their health and this worker's connection pool counts.
-pub(crate) fn rows(s: &Session) -> ResultSet {
+pub(crate) fn rows(session: &Session) -> ResultSet {
     let names = [
         "Shard",
         "Host",
@@ -19,9 +19,9 @@ pub(crate) fn rows(s: &Session) -> ResultSet {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[2] = ResultColumn::number("Port", true);
-    let counts = s.worker.pool_counts();
-    let handles = s.worker.shared.shards();
-    for shard in s.worker.catalog().shards.values() {
+    let counts = session.worker.pool_counts();
+    let handles = session.worker.shared.shards();
+    for shard in session.worker.catalog().shards.values() {
         let health = handles.get(&shard.name).map(|h| &h.health);
         let detail = health.map(|h| h.detail()).unwrap_or_default();
         let state = match health {

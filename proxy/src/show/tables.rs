@@ -14,35 +14,36 @@ use txn::undo::is_undo_trigger;
 use wire::resultset::ResultSet;
 
 /// Merges the lists in name order. Objects that the default shard lacks are taken from the other shards.
-pub(crate) async fn run(s: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, list: &ListPlan, run: Run<'_>) -> ExecResult {
     let has_params = run.bound.is_some_and(|b| !b.refs.is_empty());
     // Merging needs UTF-8 text. For a dump, one shard's own result is better than a refusal.
     let may_forward = list.others.is_empty() && (list.sizes_of.is_some() || list.has_index_tables);
-    let is_readable = s.client.settings.is_utf8() || list.has_index_tables && run.text.is_ascii();
+    let is_readable =
+        session.client.settings.is_utf8() || list.has_index_tables && run.text.is_ascii();
     if may_forward && (has_params || !is_readable) {
-        return leased::run(s, list.default_shard, None, run).await;
+        return leased::run(session, list.default_shard, None, run).await;
     }
     let text = String::from_utf8_lossy(run.text).into_owned();
     let is_not_utf8 = |cause: &Cause| matches!(cause, Cause::Read(ReadError::ListingNotUtf8));
-    let mut set = match query_listing(s, list.default_shard, &text).await {
+    let mut set = match query_listing(session, list.default_shard, &text).await {
         Err(ExecError::Error(e)) if may_forward && is_not_utf8(e.cause()) => {
-            return leased::run(s, list.default_shard, None, run).await;
+            return leased::run(session, list.default_shard, None, run).await;
         }
         listed => listed?,
     };
     let name_at = name_column(&set);
     if list.others.is_empty() {
-        return filter_and_send(s, list, set, run).await;
+        return filter_and_send(session, list, set, run).await;
     }
     let key = |row: &[Option<String>]| row.get(name_at).cloned().flatten().unwrap_or_default();
     for &shard in &list.others {
         let known = BTreeSet::from_iter(set.rows.iter().map(|row| key(row)));
-        let mut more = query_listing(s, shard, &text).await?.rows;
+        let mut more = query_listing(session, shard, &text).await?.rows;
         more.retain(|row| !known.contains(&key(row)));
         set.rows.extend(more);
     }
     set.rows.sort_by_cached_key(|row| key(row));
-    filter_and_send(s, list, set, run).await
+    filter_and_send(session, list, set, run).await
 }
 
 /// The position of the column with the object's name.
@@ -51,7 +52,7 @@ fn name_column(set: &ResultSet) -> usize {
 }
 
 async fn filter_and_send(
-    s: &mut Session,
+    session: &mut Session,
     list: &ListPlan,
     mut set: ResultSet,
     run: Run<'_>,
@@ -79,7 +80,7 @@ async fn filter_and_send(
         let name =
             |row: &Vec<Option<String>>| Some(TableName::new(database, row.first()?.as_ref()?));
         let listed: Vec<TableName> = set.rows.iter().filter_map(name).collect();
-        let totals = table_sizes::totals(s, run.catalog, "TABLES", &listed).await?;
+        let totals = table_sizes::totals(session, run.catalog, "TABLES", &listed).await?;
         for row in &mut set.rows {
             let whole = name(row).map(|table| SizedObject {
                 table,
@@ -95,16 +96,16 @@ async fn filter_and_send(
             }
         }
     }
-    Ok(super::send_listing(s, &set, &list.shards(), run))
+    Ok(super::send_listing(session, &set, &list.shards(), run))
 }
 
 /// Runs a listing on one shard; fails if the result is not UTF-8.
 pub(super) async fn query_listing(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     text: &str,
 ) -> Result<ResultSet, ExecError> {
-    let listed = leased::ask(s, shard, async |conn| {
+    let listed = leased::ask(session, shard, async |conn| {
         leased::result_of(conn, text.as_bytes()).await
     });
     super::decode_listing(listed.await?)

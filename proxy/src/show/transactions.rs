@@ -18,15 +18,15 @@ pub(crate) fn gid(text: &str) -> Result<Gid, TransactionError> {
 }
 
 /// Reports the outcome of one transaction.
-pub(crate) async fn status(s: &mut Session, name: &str, run: Run<'_>) -> ExecResult {
+pub(crate) async fn status(session: &mut Session, name: &str, run: Run<'_>) -> ExecResult {
     let gid = gid(name)?;
     let Some(coordinator) = run.catalog.shards.get(&gid.coordinator()) else {
         let gid = name.to_string();
         return Err(TransactionError::InvalidTransactionId { gid }.into());
     };
-    let shared = s.worker.shared.clone();
+    let shared = session.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
-    let state = s
+    let state = session
         .cancellable(in_doubt::coordinator_state(&mut servers, gid))
         .await?;
     let retention = shared.transactions.decision_retention();
@@ -34,14 +34,14 @@ pub(crate) async fn status(s: &mut Session, name: &str, run: Run<'_>) -> ExecRes
     let mut set =
         ResultSet::with_text_columns(&["Transaction", "Coordinator", "Status", "Description"]);
     set.row([&gid.to_string(), &coordinator.name, status, description].map(str::to_string));
-    Ok(show::send_result(s, &set, run))
+    Ok(show::send_result(session, &set, run))
 }
 
 /// Lists the in-doubt branches, with a warning for each unreachable shard.
-pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
-    let shared = s.worker.shared.clone();
+pub(crate) async fn all(session: &mut Session, run: Run<'_>) -> ExecResult {
+    let shared = session.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
-    let found = s.cancellable(in_doubt::list(&mut servers)).await?;
+    let found = session.cancellable(in_doubt::list(&mut servers)).await?;
     let InDoubtList {
         branches,
         unreachable,
@@ -66,5 +66,5 @@ pub(crate) async fn all(s: &mut Session, run: Run<'_>) -> ExecResult {
             "the branches on shard {shard} are not listed: {why}"
         ));
     }
-    Ok(show::send_partial_result(s, set, missing, run))
+    Ok(show::send_partial_result(session, set, missing, run))
 }

@@ -10,17 +10,20 @@ use catalog::ShardId;
 const TRACKING: &str = "session_track_";
 
 /// Returns the shard's result, with the client's own values of those variables.
-pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
-    if !can_modify_result(s, run) {
-        return leased::run(s, shard, None, run).await;
+pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
+    if !can_modify_result(session, run) {
+        return leased::run(session, shard, None, run).await;
     }
-    let mut set = leased::query_rows(s, shard, &String::from_utf8_lossy(run.text)).await?;
+    let mut set = leased::query_rows(session, shard, &String::from_utf8_lossy(run.text)).await?;
     let mut defaults = Vec::new();
     let mut names = set.rows.iter().filter_map(|row| row.first()?.as_ref());
     if names.any(|name| name.starts_with(TRACKING)) {
-        defaults = leased::ask(s, shard, async |conn| conn.shown_globals(TRACKING).await).await?;
+        defaults = leased::ask(session, shard, async |conn| {
+            conn.shown_globals(TRACKING).await
+        })
+        .await?;
     }
-    let settings = &s.client.settings;
+    let settings = &session.client.settings;
     for row in &mut set.rows {
         let [Some(name), value] = &mut row[..] else {
             continue;
@@ -34,7 +37,7 @@ pub(crate) async fn run(s: &mut Session, shard: ShardId, run: Run<'_>) -> ExecRe
             *value = Some(timeout.as_secs().to_string());
         }
     }
-    Ok(super::send_listing(s, &set, &[shard], run))
+    Ok(super::send_listing(session, &set, &[shard], run))
 }
 
 /// Formats a literal from the session's settings as a server displays it.

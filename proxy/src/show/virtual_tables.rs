@@ -12,7 +12,11 @@ use sql::cursor::Cursor;
 use sql::ident::quote_string;
 
 /// Lists the virtual tables, or the columns of one of them.
-pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    session: &mut Session,
+    listing: &VirtualListing,
+    run: Run<'_>,
+) -> ExecResult {
     let (rows, first) = match listing.columns_of {
         None => {
             let column = format!("Tables_in_{VIRTUAL_DATABASE}");
@@ -20,7 +24,7 @@ pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>)
         }
         Some(table) => (columns_of(table, listing.full), "Field".to_string()),
     };
-    let mode = s.client.settings.mode;
+    let mode = session.client.settings.mode;
     let raw = mode.no_backslash_escapes;
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = listing.condition;
@@ -31,7 +35,7 @@ pub(crate) async fn run(s: &mut Session, listing: &VirtualListing, run: Run<'_>)
         Some(name) => format!(" AND `{first}` LIKE {}", quote_string(&name, raw)),
         None => filter_clause::of(c, &first)?,
     };
-    run_substitute(s, filtered(&rows, &condition).as_bytes(), run).await
+    run_substitute(session, filtered(&rows, &condition).as_bytes(), run).await
 }
 
 fn tables(column: &str, full: bool) -> Vec<String> {

@@ -29,14 +29,14 @@ fn prepared_name(run: Run<'_>, at: usize) -> Option<String> {
 
 /// Returns the SQL of PREPARE ... FROM or EXECUTE IMMEDIATE: a literal, or the value of a user variable.
 async fn text_of(
-    s: &mut Session,
+    session: &mut Session,
     literal: Option<&str>,
     run: Run<'_>,
 ) -> Result<String, ExecError> {
     if let Some(text) = literal {
         return Ok(text.to_string());
     }
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
     let is_immediate = c.eat_all(&["EXECUTE", "IMMEDIATE"]);
     let is_prepare = !is_immediate && c.eat("PREPARE") && c.name().is_some() && c.eat("FROM");
     let variable = c.next().filter(|t| t.kind == TokenKind::UserVar);
@@ -44,53 +44,60 @@ async fn text_of(
     let variable = variable.filter(|_| is_whole);
     let variable = variable.ok_or(PrepareError::DynamicSqlExpression)?;
     let name = String::from_utf8_lossy(c.bytes(variable)).into_owned();
-    let shard = emulated_prepare::shard_with_variables(s, run).await?;
-    let charset = s.client.settings.all.client_charset().to_string();
+    let shard = emulated_prepare::shard_with_variables(session, run).await?;
+    let charset = session.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.text_in_variable(&name, &charset).await;
-    let bytes = leased::run_command(s, shard, read).await?;
+    let bytes = leased::run_command(session, shard, read).await?;
     let text = bytes.and_then(|b| String::from_utf8(b).ok());
     let text = text.filter(|t| !t.is_empty());
     text.ok_or_else(|| Refusal::syntax(format!("{name} does not contain a statement")).into())
 }
 
 /// Executes `PREPARE name FROM text`. If it is prepared on a shard, that connection is pinned to the session.
-pub(super) async fn prepare(s: &mut Session, literal: Option<&str>, run: Run<'_>) -> ExecResult {
+pub(super) async fn prepare(
+    session: &mut Session,
+    literal: Option<&str>,
+    run: Run<'_>,
+) -> ExecResult {
     // The previous statement of this name is deallocated, even if the new one fails to prepare.
-    let name = forget_prepared(s, run, 1);
-    let inner = text_of(s, literal, run).await?;
-    let lexed = s.lex(inner.as_bytes())?;
-    let ctx = s.client.plan_context(&s.worker, run.catalog);
+    let name = forget_prepared(session, run, 1);
+    let inner = text_of(session, literal, run).await?;
+    let lexed = session.lex(inner.as_bytes())?;
+    let ctx = session.client.plan_context(&session.worker, run.catalog);
     let planned = PlannedStatement::of(ctx, inner.as_bytes(), &lexed);
-    s.client.authorize(run.catalog, &planned.privileges)?;
-    let fixed = fixed_shard(s, &planned, inner.as_bytes(), &lexed, run)?;
+    session.client.authorize(run.catalog, &planned.privileges)?;
+    let fixed = fixed_shard(session, &planned, inner.as_bytes(), &lexed, run)?;
     let name = name.ok_or_else(|| Refusal::syntax("expected a statement name after PREPARE"))?;
-    s.client.statements.check_room_for_text(&name, &inner)?;
+    session
+        .client
+        .statements
+        .check_room_for_text(&name, &inner)?;
     let mut text = PreparedText {
         text: inner.into(),
-        mode: s.client.settings.mode,
-        database: s.client.database.clone(),
-        settings: s.client.settings.plain.clone(),
+        mode: session.client.settings.mode,
+        database: session.client.database.clone(),
+        settings: session.client.settings.plain.clone(),
         location: TextLocation::Session,
     };
     // A server would evaluate USER() and the like for the proxy's connection, not the client's.
     let Some(shard) = fixed.filter(|_| !planned.flags.uses_session_values()) else {
-        return emulated_prepare::store(s, name, text, run).await;
+        return emulated_prepare::store(session, name, text, run).await;
     };
-    let branch = s
+    let branch = session
         .branches
-        .acquire(&s.worker, &s.client, shard, true)
+        .acquire(&session.worker, &session.client, shard, true)
         .await?;
     branch.pins.sql_prepare = true;
     branch.prepared_names.push(name.clone());
     let epoch = run.catalog.epoch;
     text.location = TextLocation::Server { epoch };
-    s.client.statements.texts.insert(name, text);
-    leased::run(s, shard, None, run).await
+    session.client.statements.texts.insert(name, text);
+    leased::run(session, shard, None, run).await
 }
 
 /// Returns the shard that runs the statement for all parameter values, if there is one.
 fn fixed_shard(
-    s: &Session,
+    session: &Session,
     planned: &PlannedStatement,
     text: &[u8],
     lexed: &Lexed,
@@ -104,14 +111,16 @@ fn fixed_shard(
         Plan::Query(_) if planned.flags.needs_text_protocol => Ok(None),
         Plan::List(list) if list.of_triggers => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.default_shard)),
-        Plan::Databases(shard) if !s.client.user.is_catalog_user() => Ok(Some(*shard)),
+        Plan::Databases(shard) if !session.client.user.is_catalog_user() => Ok(Some(*shard)),
         Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => Ok(None),
         Plan::Query(f) => Ok(match &f.target {
             Target::Fixed(shard) => Some(*shard),
             // Parameter values are not known yet, and a later USE must not change the target, so neither may
             // determine the shard.
             Target::Schema(need) if !need.depends_on_database() => {
-                let args = s.client.args(&s.worker.text_keys, text, &lexed.tokens, &[]);
+                let args = session
+                    .client
+                    .args(&session.worker.text_keys, text, &lexed.tokens, &[]);
                 Some(need.shard(run.catalog, &args)?)
             }
             _ => None,
@@ -121,7 +130,7 @@ fn fixed_shard(
 
 /// Runs EXECUTE, DEALLOCATE PREPARE or DROP PREPARE, in the proxy or on the shard that has the statement.
 pub(super) async fn execute_prepared(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
@@ -130,19 +139,21 @@ pub(super) async fn execute_prepared(
         .first()
         .is_some_and(|t| is_word(run.text, *t, b"EXECUTE"));
     let name = prepared_name(run, if executes { 1 } else { 2 });
-    let known = name.as_ref().and_then(|n| s.client.statements.texts.get(n));
+    let known = name
+        .as_ref()
+        .and_then(|n| session.client.statements.texts.get(n));
     if let Some(known) = known
         .filter(|t| t.location == TextLocation::Session)
         .cloned()
     {
         if executes {
-            return emulated_prepare::execute(s, &known, run, statement).await;
+            return emulated_prepare::execute(session, &known, run, statement).await;
         }
-        forget_prepared(s, run, 2);
-        return Ok(s.ok(run.more));
+        forget_prepared(session, run, 2);
+        return Ok(session.ok(run.more));
     }
     let knows = |b: &&Branch| name.as_ref().is_some_and(|n| b.prepared_names.contains(n));
-    let Some(shard) = s.branches.iter().find(knows).map(|b| b.shard) else {
+    let Some(shard) = session.branches.iter().find(knows).map(|b| b.shard) else {
         let handler = name.unwrap_or_default();
         let command = if executes {
             "EXECUTE"
@@ -152,88 +163,95 @@ pub(super) async fn execute_prepared(
         return Err(PrepareError::UnknownHandler { handler, command }.into());
     };
     let used = match name {
-        Some(name) if executes => revalidate(s, &name, shard, run).await?,
+        Some(name) if executes => revalidate(session, &name, shard, run).await?,
         _ => {
-            forget_prepared(s, run, 2);
-            s.client.statement.write_set.get_mut().changes_nothing = !executes;
+            forget_prepared(session, run, 2);
+            session.client.statement.write_set.get_mut().changes_nothing = !executes;
             None
         }
     };
     let mut flags = run.plan.flags;
     if let Some((_, plan)) = &used {
-        s.client.statement.write_set.replace(plan.changes.clone());
+        session
+            .client
+            .statement
+            .write_set
+            .replace(plan.changes.clone());
         flags.calc_found_rows |= plan.flags.calc_found_rows;
         flags.named_locks |= plan.flags.named_locks;
         flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;
     }
-    let request = leased::request(s, run);
-    leased::run_request(s, shard, (request, None, flags), run).await
+    let request = leased::request(session, run);
+    leased::run_request(session, shard, (request, None, flags), run).await
 }
 
 /// Revalidates a statement prepared on a shard against the current catalog and privileges: its table may have
 /// been dropped, replaced or be in resharding. Returns the plan, and a guard that registers the statement's
 /// use of the catalog until it is dropped.
 async fn revalidate(
-    s: &mut Session,
+    session: &mut Session,
     name: &str,
     shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<(EpochGuard, Rc<CachedPlan>)>, ExecError> {
-    let Some(known) = s.client.statements.texts.get(name).cloned() else {
+    let Some(known) = session.client.statements.texts.get(name).cloned() else {
         return Ok(None);
     };
     let text = known.text.as_bytes();
-    let now = (s.client.database.clone(), s.client.settings.mode);
-    s.client.database = known.database.clone();
-    s.client.settings.mode = known.mode;
-    let open = super::parameter_conversion::plan_after_cutover(s, text).await;
-    (s.client.database, s.client.settings.mode) = now;
+    let now = (
+        session.client.database.clone(),
+        session.client.settings.mode,
+    );
+    session.client.database = known.database.clone();
+    session.client.settings.mode = known.mode;
+    let open = super::parameter_conversion::plan_after_cutover(session, text).await;
+    (session.client.database, session.client.settings.mode) = now;
     let planned = open?;
     let run = planned.in_place_of(run);
     let plan = planned.plan.clone();
-    s.client.note_audited(&plan);
-    s.client.authorize(run.catalog, &plan.privileges)?;
-    check_safe_update(&s.worker, &plan.changes)?;
-    let using = run.track_catalog_use(s);
+    session.client.note_audited(&plan);
+    session.client.authorize(run.catalog, &plan.privileges)?;
+    check_safe_update(&session.worker, &plan.changes)?;
+    let using = run.track_catalog_use(session);
     let epoch = run.catalog.epoch;
     if known.location != (TextLocation::Server { epoch }) {
-        if fixed_shard(s, &plan, text, run.lexed, run)? != Some(shard) {
+        if fixed_shard(session, &plan, text, run.lexed, run)? != Some(shard) {
             return Err(PrepareError::NeedsPrepare.into());
         }
-        if let Some(known) = s.client.statements.texts.get_mut(name) {
+        if let Some(known) = session.client.statements.texts.get_mut(name) {
             known.location = TextLocation::Server { epoch };
         }
     }
     if plan.flags.runs_statements {
-        procedure_check::check(s, shard, (text, &run.lexed.tokens)).await?;
+        procedure_check::check(session, shard, (text, &run.lexed.tokens)).await?;
     }
     Ok(Some((using, plan)))
 }
 
 /// Removes the prepared statement named at token `at` from the session, and returns its name.
-fn forget_prepared(s: &mut Session, run: Run<'_>, at: usize) -> Option<String> {
+fn forget_prepared(session: &mut Session, run: Run<'_>, at: usize) -> Option<String> {
     let name = prepared_name(run, at);
-    for branch in s.branches.iter_mut() {
+    for branch in session.branches.iter_mut() {
         branch.prepared_names.retain(|n| Some(n) != name.as_ref());
     }
     if let Some(name) = &name {
-        s.client.statements.texts.remove(name);
+        session.client.statements.texts.remove(name);
     }
     name
 }
 
 /// Runs EXECUTE IMMEDIATE as if the client had sent the text, so that it is routed like any statement.
 pub(super) async fn execute_immediate(
-    s: &mut Session,
+    session: &mut Session,
     literal: Option<&str>,
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
     const USING_TOKEN: usize = 3;
-    let text = text_of(s, literal, run).await?;
-    if !s.worker.flavor.get().mariadb {
+    let text = text_of(session, literal, run).await?;
+    if !session.worker.flavor.get().mariadb {
         return Err(PrepareError::NestedDynamic.into());
     }
-    let values = emulated_prepare::using_values(s, text.as_bytes(), USING_TOKEN, run).await?;
-    emulated_prepare::run_with(s, text.as_bytes(), &values, run, statement).await
+    let values = emulated_prepare::using_values(session, text.as_bytes(), USING_TOKEN, run).await?;
+    emulated_prepare::run_with(session, text.as_bytes(), &values, run, statement).await
 }

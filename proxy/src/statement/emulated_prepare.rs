@@ -22,48 +22,48 @@ use wire::reply::OkPacket;
 
 /// Stores a statement under `name`, after a shard has validated its tables and columns.
 pub(super) async fn store(
-    s: &mut Session,
+    session: &mut Session,
     name: String,
     text: PreparedText,
     run: Run<'_>,
 ) -> ExecResult {
-    let planned = PlannedText::new(s, run.catalog, text.text.as_bytes())?;
+    let planned = PlannedText::new(session, run.catalog, text.text.as_bytes())?;
     let inner = planned.in_place_of(run);
     check_single_statement(inner)?;
-    prepare_metadata::describe(s, inner).await?;
-    s.client.statements.texts.insert(name, text.clone());
+    prepare_metadata::describe(session, inner).await?;
+    session.client.statements.texts.insert(name, text.clone());
     let ok = OkPacket {
         info: b"Statement prepared".to_vec(),
         ..OkPacket::default()
     };
-    Ok(s.ok_with(ok, run.more))
+    Ok(session.ok_with(ok, run.more))
 }
 
 /// Runs `EXECUTE name [USING ...]` with the database and SQL modes that were current at PREPARE.
 pub(super) async fn execute(
-    s: &mut Session,
+    session: &mut Session,
     known: &PreparedText,
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
     const USING_TOKEN: usize = 2;
     let text = known.text.as_bytes();
-    let mut values = using_values(s, text, USING_TOKEN, run).await?;
-    prepare_context::with_prepare_settings(s, text, &known.settings, async |s| {
-        let current = std::mem::replace(&mut s.client.database, known.database.clone());
+    let mut values = using_values(session, text, USING_TOKEN, run).await?;
+    prepare_context::with_prepare_settings(session, text, &known.settings, async |session| {
+        let current = std::mem::replace(&mut session.client.database, known.database.clone());
         let uses = std::cell::Cell::new(false);
-        let execute_and_track = async |s: &mut Session, run: Run<'_>| {
+        let execute_and_track = async |session: &mut Session, run: Run<'_>| {
             uses.set(matches!(&run.plan.plan, Plan::Local(l) if matches!(**l, Local::Use(_))));
-            statement(s, run).await
+            statement(session, run).await
         };
         let refusal = |place| PrepareError::ParameterPosition { place };
-        let fitted = parameter_conversion::fit(s, text, &mut values, run, refusal);
+        let fitted = parameter_conversion::fit(session, text, &mut values, run, refusal);
         let done = match Box::pin(fitted).await {
-            Ok(()) => run_with(s, text, &values, run, execute_and_track).await,
+            Ok(()) => run_with(session, text, &values, run, execute_and_track).await,
             Err(stop) => Err(stop),
         };
         if !(uses.get() && done.is_ok()) {
-            s.client.database = current;
+            session.client.database = current;
         }
         done
     })
@@ -72,24 +72,24 @@ pub(super) async fn execute(
 
 /// Runs a statement with these values substituted for its `?` placeholders.
 pub(super) async fn run_with(
-    s: &mut Session,
+    session: &mut Session,
     text: &[u8],
     values: &[ParameterValue],
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
-    let mode = s.client.settings.mode;
-    let flavor = s.worker.flavor.get();
-    let tokens = s.lex(text)?.tokens;
+    let mode = session.client.settings.mode;
+    let flavor = session.worker.flavor.get();
+    let tokens = session.lex(text)?.tokens;
     if tokens.iter().filter(|t| t.kind == TokenKind::Param).count() != values.len() {
         return Err(PrepareError::WrongValues.into());
     }
     let text = parameters::substitute(text, &tokens, mode, flavor, values);
     let text = text.map_err(|place| PrepareError::ParameterPosition { place })?;
-    let planned = PlannedText::current(s, &text)?;
+    let planned = PlannedText::current(session, &text)?;
     let inner = planned.in_place_of(run);
     check_single_statement(inner)?;
-    Box::pin(statement(s, inner)).await
+    Box::pin(statement(session, inner)).await
 }
 
 /// Refuses multiple statements in one text, and nested dynamic SQL.
@@ -108,13 +108,13 @@ fn check_single_statement(run: Run<'_>) -> Result<(), ExecError> {
 
 /// Evaluates the optional USING clause at token `at` into parameter values for `text`.
 pub(super) async fn using_values(
-    s: &mut Session,
+    session: &mut Session,
     text: &[u8],
     at: usize,
     run: Run<'_>,
 ) -> Result<Vec<ParameterValue>, ExecError> {
-    let mode = s.client.settings.mode;
-    let flavor = s.worker.flavor.get();
+    let mode = session.client.settings.mode;
+    let flavor = session.worker.flavor.get();
     let is_call = Lexed::new(text, mode, flavor)
         .is_ok_and(|l| Cursor::new(text, &l.tokens, mode).is_word("CALL"));
     let cursor = Cursor::new(run.text, &run.lexed.tokens, mode).at(at);
@@ -126,23 +126,23 @@ pub(super) async fn using_values(
             // The variable may be an OUT parameter.
             UsingArgument::Variable(name) if is_call => ParameterValue::Literal(name.to_vec()),
             UsingArgument::Variable(name) => {
-                value_of(s, &String::from_utf8_lossy(name), run).await?
+                value_of(session, &String::from_utf8_lossy(name), run).await?
             }
         });
     }
     values
         .iter()
-        .try_for_each(|value| check_charset_safe(s, value))?;
+        .try_for_each(|value| check_charset_safe(session, value))?;
     Ok(values)
 }
 
 /// Refuses a string that would not survive as a literal: a quote or backslash could be the second byte of a
 /// character, or the client's character set could lack characters that the connection's has.
-fn check_charset_safe(s: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
+fn check_charset_safe(session: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
     let (ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes)) = value else {
         return Ok(());
     };
-    let charset = s.client.settings.all.client_charset();
+    let charset = session.client.settings.all.client_charset();
     let is_text = matches!(value, ParameterValue::Text(_));
     let may_have_lost = is_text && charset != "utf8mb4" && bytes.contains(&b'?');
     if may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
@@ -156,27 +156,27 @@ fn check_charset_safe(s: &Session, value: &ParameterValue) -> Result<(), Prepare
 
 /// Reads the value of a user variable; `name` includes the `@`.
 pub(super) async fn value_of(
-    s: &mut Session,
+    session: &mut Session,
     name: &str,
     run: Run<'_>,
 ) -> Result<ParameterValue, ExecError> {
-    let shard = shard_with_variables(s, run).await?;
-    let charset = s.client.settings.all.client_charset().to_string();
+    let shard = shard_with_variables(session, run).await?;
+    let charset = session.client.settings.all.client_charset().to_string();
     let read = async |conn: &mut ServerConn| conn.parameter_in_variable(name, &charset).await;
-    Ok(leased::run_command(s, shard, read).await?)
+    Ok(leased::run_command(session, shard, read).await?)
 }
 
 /// Acquires a connection that has the session's user variables, and returns its shard.
 pub(super) async fn shard_with_variables(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
 ) -> Result<ShardId, ExecError> {
-    let pinned = s.branches.iter().find(|b| !b.pins.is_empty());
+    let pinned = session.branches.iter().find(|b| !b.pins.is_empty());
     let shard = match pinned {
         // Variables assigned inside a statement exist only on that connection.
         Some(branch) => branch.shard,
-        None => default_shard(s, run.catalog)?,
+        None => default_shard(session, run.catalog)?,
     };
-    s.acquire_to_read(shard, true).await?;
+    session.acquire_to_read(shard, true).await?;
     Ok(shard)
 }

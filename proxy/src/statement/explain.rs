@@ -30,14 +30,16 @@ const NAME_CHARS: u32 = 64;
 const RESULT_BYTES_MAX: usize = 16 << 20;
 
 /// Explains the statement that starts at token `at`.
-pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
+pub(super) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecResult {
     let text = run.text_from(at);
-    let explained = PlannedText::new(s, run.catalog, text)?;
+    let explained = PlannedText::new(session, run.catalog, text)?;
     let inner = explained.in_place_of(run);
-    s.client.authorize(run.catalog, &inner.plan.privileges)?;
+    session
+        .client
+        .authorize(run.catalog, &inner.plan.privileges)?;
     let (routed, tables) = match &inner.plan.plan {
         Plan::Query(f) => (
-            Some(f.route_without_rows(&inner.route_context(s))?),
+            Some(f.route_without_rows(&inner.route_context(session))?),
             &f.tables[..],
         ),
         // The plan for inserting given rows is the same on every shard.
@@ -52,14 +54,14 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     let mut parts = Vec::new();
     if let Some(operator) = &routed {
         let shard = match operator {
-            Operator::Any => Some(any_shard(s, run.catalog)),
+            Operator::Any => Some(any_shard(session, run.catalog)),
             Operator::Scatter(all) if all.effect == ScatterEffect::Lock => {
-                Some(any_shard(s, run.catalog))
+                Some(any_shard(session, run.catalog))
             }
             _ => operator.only_shard(),
         };
         if let Some(shard) = shard {
-            return leased::run(s, shard, None, run).await;
+            return leased::run(session, shard, None, run).await;
         }
         parts = operator.node().shard_sql(FilterText {
             text: text.to_vec(),
@@ -72,8 +74,8 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
     // A separate connection would wait for the session's locks.
     let mut words = run.lexed.tokens.iter().take(at);
     let runs = words.any(|t| is_word(run.text, *t, b"ANALYZE"));
-    let waits = runs && inner.plan.flags.locking && s.branches.in_transaction();
-    let is_locked = s.branches.locked().next().is_some();
+    let waits = runs && inner.plan.flags.locking && session.branches.in_transaction();
+    let is_locked = session.branches.locked().next().is_some();
     // On the session's own connections, each shard would keep a different part of the side effects.
     let flags = run.plan.flags;
     let changes_session =
@@ -90,9 +92,9 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
         for shard in part.shards {
             let query = (&text[..], &part.params[..]);
             let plan = if is_locked {
-                explain_under_locks(s, shard, query, run).await?
+                explain_under_locks(session, shard, query, run).await?
             } else {
-                explain_on_shard(s, shard, query, run).await?
+                explain_on_shard(session, shard, query, run).await?
             };
             let mut plan = leased::decode_lossy(plan);
             if out.columns.is_empty() {
@@ -105,7 +107,7 @@ pub(super) async fn run(s: &mut Session, at: usize, run: Run<'_>) -> ExecResult 
             out.rows.extend(plan.rows);
         }
     }
-    Ok(show::send_result(s, &out, run))
+    Ok(show::send_result(session, &out, run))
 }
 
 /// Returns the queries that read rows for a gather. The statement itself runs on the temporary tables.
@@ -127,12 +129,12 @@ fn gather_reads(route: &GatherRoute, catalog: &Catalog) -> Vec<ShardSql> {
 
 /// Runs an EXPLAIN on a separate connection to the shard.
 async fn explain_on_shard(
-    s: &Session,
+    session: &Session,
     shard: ShardId,
     (text, params): (&[u8], &[u16]),
     run: Run<'_>,
 ) -> Result<TextResult, ExecError> {
-    let mut lease = s.lease_aside(shard).await?;
+    let mut lease = session.lease_aside(shard).await?;
     let login = lease.login();
     let conn = lease.conn()?;
     if text.windows(2).any(|pair| pair == b":=") {
@@ -142,26 +144,28 @@ async fn explain_on_shard(
     // ANALYZE runs as long as the statement it explains.
     let ending = StatementCanceller::with_client(login, conn.thread_id);
     let result = query_plan(conn, (text, params), run);
-    Ok(ending.wait(&s.io, &s.client.info, result).await?)
+    Ok(ending
+        .wait(&session.io, &session.client.info, result)
+        .await?)
 }
 
 /// Runs an EXPLAIN on the session's connection that holds LOCK TABLES.
 async fn explain_under_locks(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     query: (&[u8], &[u16]),
     run: Run<'_>,
 ) -> Result<TextResult, ExecError> {
-    if s.branches.locked().all(|locked| locked != shard) {
+    if session.branches.locked().all(|locked| locked != shard) {
         // The shard would not report this error, because it holds no locks at all.
         return Err(WriteError::NotLocked.into());
     }
     let variables = run.plan.flags.reads_user_variables;
-    s.acquire_to_read(shard, variables).await?;
+    session.acquire_to_read(shard, variables).await?;
     let explain = async |conn: &mut ServerConn| query_plan(conn, query, run).await;
-    let result = leased::run_command(s, shard, explain).await;
+    let result = leased::run_command(session, shard, explain).await;
     let result = result.map_err(ExecError::from);
-    s.branches.after_steps(&s.client, result).await
+    session.branches.after_steps(&session.client, result).await
 }
 
 async fn query_plan(

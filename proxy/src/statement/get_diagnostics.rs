@@ -9,22 +9,26 @@ use sql::diagnostics::{ConditionItem, ConditionNumber, GetDiagnostics, Statement
 use wire::reply::OkPacket;
 
 /// Executes GET DIAGNOSTICS, which preserves ROW_COUNT() and the previous statement's warnings.
-pub(super) async fn run(s: &mut Session, request: &GetDiagnostics, run: Run<'_>) -> ExecResult {
+pub(super) async fn run(
+    session: &mut Session,
+    request: &GetDiagnostics,
+    run: Run<'_>,
+) -> ExecResult {
     let mut warnings = 0;
     match request {
         GetDiagnostics::Statement(items) => {
             let values = items
                 .iter()
-                .map(|(name, item)| (variable(name), statement_item(s, *item)));
+                .map(|(name, item)| (variable(name), statement_item(session, *item)));
             let values: Vec<_> = values.collect();
-            setting_checks::store_settings(s, &values)?;
+            setting_checks::store_settings(session, &values)?;
         }
         GetDiagnostics::Condition(number, items) => {
-            show::diagnostics::refetch_warnings(s).await?;
-            match values_of(s, number, items)? {
-                Some(values) => setting_checks::store_settings(s, &values)?,
+            show::diagnostics::refetch_warnings(session).await?;
+            match values_of(session, number, items)? {
+                Some(values) => setting_checks::store_settings(session, &values)?,
                 None => {
-                    s.client.last.diagnostics.no_such_condition();
+                    session.client.last.diagnostics.no_such_condition();
                     warnings = 1;
                 }
             }
@@ -36,7 +40,7 @@ pub(super) async fn run(s: &mut Session, request: &GetDiagnostics, run: Run<'_>)
     };
     Ok(Outcome {
         row_count: None,
-        ..s.ok_with(ok, run.more)
+        ..session.ok_with(ok, run.more)
     })
 }
 
@@ -49,23 +53,23 @@ fn unsigned(n: impl std::fmt::Display) -> String {
     format!("CAST({n} AS UNSIGNED)")
 }
 
-fn statement_item(s: &Session, item: StatementItem) -> String {
+fn statement_item(session: &Session, item: StatementItem) -> String {
     match item {
-        StatementItem::Number => unsigned(s.client.last.diagnostics.count()),
-        StatementItem::RowCount => s.client.last.row_count.to_string(),
+        StatementItem::Number => unsigned(session.client.last.diagnostics.count()),
+        StatementItem::RowCount => session.client.last.row_count.to_string(),
     }
 }
 
 /// Returns the assignments for a condition's items; `None` if there is no condition with this number.
 fn values_of(
-    s: &Session,
+    session: &Session,
     number: &ConditionNumber,
     items: &[(String, ConditionItem)],
 ) -> Result<Option<Vec<(String, String)>>, ExecError> {
-    let last = &s.client.last.diagnostics;
+    let last = &session.client.last.diagnostics;
     let index = match number {
         ConditionNumber::Literal(n) => Some(*n),
-        ConditionNumber::Variable(name) => number_in(s, name)?,
+        ConditionNumber::Variable(name) => number_in(session, name)?,
     };
     let index = index.and_then(|n| usize::try_from(n).ok()?.checked_sub(1));
     let Some(index) = index.filter(|i| *i < last.count()) else {
@@ -80,7 +84,7 @@ fn values_of(
             ConditionItem::Code => unsigned(code),
             ConditionItem::Text => string(text),
             ConditionItem::SqlState => {
-                let mariadb = s.worker.flavor.get().mariadb;
+                let mariadb = session.worker.flavor.get().mariadb;
                 let known = code.parse().ok().and_then(|c| sqlstate_of(c, mariadb));
                 let state = last.error_state(index).or(known);
                 string(state.ok_or(ReadError::GetDiagnostics)?)
@@ -92,8 +96,13 @@ fn values_of(
 }
 
 /// Returns the integer value of a user variable; `None` for NULL.
-fn number_in(s: &Session, name: &str) -> Result<Option<u64>, ExecError> {
-    let value = s.client.settings.all.get(&variable(name)).unwrap_or("NULL");
+fn number_in(session: &Session, name: &str) -> Result<Option<u64>, ExecError> {
+    let value = session
+        .client
+        .settings
+        .all
+        .get(&variable(name))
+        .unwrap_or("NULL");
     if is_null_literal(value) {
         return Ok(None);
     }

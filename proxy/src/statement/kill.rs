@@ -10,22 +10,22 @@ use sql::parameters::ParameterValue;
 
 /// Kills the target's connection, or with `query` only its running statement.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     target: &KillTarget,
     query: bool,
     run: Run<'_>,
 ) -> ExecResult {
     let id = match target {
         KillTarget::Id(id) => *id,
-        KillTarget::Current => s.client.info.id.into(),
+        KillTarget::Current => session.client.info.id.into(),
         // No connection has id 0, so NULL and other values give "Unknown thread id".
-        KillTarget::Variable(name) => integer(value_of(s, name, run).await?).unwrap_or(0),
+        KillTarget::Variable(name) => integer(value_of(session, name, run).await?).unwrap_or(0),
         KillTarget::Parameter => {
             return Err(Refusal::syntax("? outside of a prepared statement").into());
         }
     };
-    kill(s, id, query).await?;
-    Ok(s.ok(run.more))
+    kill(session, id, query).await?;
+    Ok(session.ok(run.more))
 }
 
 fn integer(value: ParameterValue) -> Option<u64> {

@@ -12,17 +12,17 @@ use txn::manual_resolution::validate;
 use txn::recovery::Decision;
 use wire::reply::OkPacket;
 
-pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> ExecResult {
+pub(super) async fn run(session: &mut Session, resolve: &Resolve, run: Run<'_>) -> ExecResult {
     let gid = gid(&resolve.transaction)?;
     let decision = if resolve.keep {
         Decision::Committed
     } else {
         Decision::Aborted
     };
-    let shared = s.worker.shared.clone();
+    let shared = session.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
     let validation = validate(&mut servers, gid, decision);
-    let resolution = s.cancellable(validation).await??;
+    let resolution = session.cancellable(validation).await??;
     let change = Change::ResolveTransaction {
         transaction: gid.to_string(),
         keep: resolve.keep,
@@ -30,7 +30,7 @@ pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> Exe
     // Record the user and the decision before applying it.
     shared
         .meta
-        .submit(&s.client.user.name, change, None)
+        .submit(&session.client.user.name, change, None)
         .await?;
     let resolved = resolution.apply(&mut servers).await?;
     let mut notes = Diagnostics::default();
@@ -41,5 +41,5 @@ pub(super) async fn run(s: &mut Session, resolve: &Resolve, run: Run<'_>) -> Exe
         affected_rows: resolved.ended,
         ..Default::default()
     };
-    Ok(s.ok_with_notes(ok, notes, run.more))
+    Ok(session.ok_with_notes(ok, notes, run.more))
 }

@@ -16,26 +16,26 @@ use sql::{Op, Token, TokenKind};
 /// Runs the inner statement, which starts at token `at`. A single-shard statement is sent together with the
 /// prefix; otherwise the variables are set on the session while it runs.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     at: usize,
     run: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
-    let planned = PlannedText::new(s, run.catalog, run.text_from(at))?;
+    let planned = PlannedText::new(session, run.catalog, run.text_from(at))?;
     let inner = planned.in_place_of(run);
     let plan = inner.plan;
     // A constant prefix needs no session state, and the server cannot disagree about where it ends.
     let is_plain = is_constant(run.lexed.tokens.get(..at).unwrap_or_default());
     match &plan.plan {
         Plan::Query(f) if is_plain && f.is_sent_unchanged() => {
-            let shard = match f.route(&inner.route_context(s)) {
+            let shard = match f.route(&inner.route_context(session)) {
                 Ok(Operator::One(shard)) => shard,
-                Ok(Operator::Any) => any_shard(s, run.catalog),
-                _ => return with_variables(s, at, run, inner, statement).await,
+                Ok(Operator::Any) => any_shard(session, run.catalog),
+                _ => return with_variables(session, at, run, inner, statement).await,
             };
-            s.client.authorize(run.catalog, &plan.privileges)?;
-            check_safe_update(&s.worker, &plan.changes)?;
-            let s = &mut **s.with_write_set(plan.changes.clone());
+            session.client.authorize(run.catalog, &plan.privileges)?;
+            check_safe_update(&session.worker, &plan.changes)?;
+            let s = &mut **session.with_write_set(plan.changes.clone());
             // Send the whole text, with the inner statement's requirements for the connection.
             let done = leased::run(s, shard, None, Run { plan, ..run }).await?;
             if !plan.flags.stored_code
@@ -46,25 +46,33 @@ pub(super) async fn run(
             }
             Ok(done)
         }
-        _ => with_variables(s, at, run, inner, statement).await,
+        _ => with_variables(session, at, run, inner, statement).await,
     }
 }
 
 /// Runs the statement with the variables set on the session, so that they apply on every shard it uses.
 async fn with_variables(
-    s: &mut Session,
+    session: &mut Session,
     at: usize,
     run: Run<'_>,
     inner: Run<'_>,
     statement: impl Executor,
 ) -> ExecResult {
     let text = assignments(run, at);
-    let known = s.worker.statement_variables.borrow().get(text).cloned();
+    let known = session
+        .worker
+        .statement_variables
+        .borrow()
+        .get(text)
+        .cloned();
     let assigned = match known {
         Some(assigned) => assigned,
-        None => Box::pin(evaluate_assignments(s, text, run)).await?,
+        None => Box::pin(evaluate_assignments(session, text, run)).await?,
     };
-    run_with_variables(s, &assigned, async |s| statement(s, inner).await).await
+    run_with_variables(session, &assigned, async |session| {
+        statement(session, inner).await
+    })
+    .await
 }
 
 /// Returns the assignments between STATEMENT and FOR.
@@ -79,19 +87,19 @@ fn assignments<'a>(run: Run<'a>, at: usize) -> &'a [u8] {
 /// Has a server validate and evaluate the assignments. Uses a separate connection, so that the session's
 /// transaction is not affected.
 async fn evaluate_assignments(
-    s: &mut Session,
+    session: &mut Session,
     assignments: &[u8],
     run: Run<'_>,
 ) -> Result<Assigned, ExecError> {
     let text = String::from_utf8_lossy(assignments).into_owned();
     let sql = format!("SET SESSION {text}").into_bytes();
-    let set = PlannedText::new(s, run.catalog, &sql)?;
+    let set = PlannedText::new(session, run.catalog, &sql)?;
     let names = session_variables(&set.plan.plan).ok_or(PrepareError::SetStatement {
         only: "session variables",
     })?;
-    s.branches.release_idle();
+    session.branches.release_idle();
     let query = async {
-        let mut lease = s.lease_aside(any_shard(s, run.catalog)).await?;
+        let mut lease = session.lease_aside(any_shard(session, run.catalog)).await?;
         let conn = lease.conn()?;
         // Check separately: plain SET also accepts subqueries and other variables.
         conn.check_statement_variables(&text).await?;
@@ -103,9 +111,9 @@ async fn evaluate_assignments(
         lease.discard();
         values
     };
-    let assigned: Assigned = s.cancellable(query).await??.into();
+    let assigned: Assigned = session.cancellable(query).await??.into();
     if is_constant(&set.lexed.tokens) {
-        cache_values(s, assignments, &assigned);
+        cache_values(session, assignments, &assigned);
     }
     Ok(assigned)
 }

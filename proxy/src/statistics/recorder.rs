@@ -147,17 +147,21 @@ impl Recorder {
     pub(crate) fn add(
         &self,
         running: &RunningStatement,
-        m: &Measurement<'_>,
+        measurement: &Measurement<'_>,
         catalog: impl FnOnce() -> Arc<Catalog>,
     ) {
-        let minute = Some(m.at_ms / (MINUTE_S * 1_000));
+        let minute = Some(measurement.at_ms / (MINUTE_S * 1_000));
         if self.minute.get() != minute {
             self.hand_over(&catalog());
             self.minute.set(minute);
         }
-        self.add_partitions(running, m);
+        self.add_partitions(running, measurement);
         if let Some(totals) = self.shared.totals.get(self.worker) {
-            totals.add(m.total_us, m.error.is_some(), m.is_slow);
+            totals.add(
+                measurement.total_us,
+                measurement.error.is_some(),
+                measurement.is_slow,
+            );
         }
         let mut digests = self.digests.borrow_mut();
         match running
@@ -165,8 +169,8 @@ impl Recorder {
             .as_ref()
             .filter(|_| self.shared.config.digests)
         {
-            Some(digest) => digests.add(digest, m),
-            None => digests.add_other(m),
+            Some(digest) => digests.add(digest, measurement),
+            None => digests.add_other(measurement),
         }
     }
 
@@ -176,7 +180,7 @@ impl Recorder {
         self.interval.borrow_mut().add_slow((*numbered).clone());
     }
 
-    fn add_partitions(&self, running: &RunningStatement, m: &Measurement<'_>) {
+    fn add_partitions(&self, running: &RunningStatement, measurement: &Measurement<'_>) {
         let (partitions, writes) = &running.partitions;
         if partitions.is_empty() {
             return;
@@ -186,7 +190,7 @@ impl Recorder {
             partition: partition.0,
         };
         let keys: SmallVec<[PartitionKey; 4]> = partitions.iter().map(key).collect();
-        let rows = m.rows_sent + m.rows_changed;
+        let rows = measurement.rows_sent + measurement.rows_changed;
         let table = &mut self.interval.borrow_mut().partitions;
         table.add(&keys, PARTITION_SAMPLE_RATE, *writes, rows);
     }

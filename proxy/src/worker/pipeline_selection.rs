@@ -96,12 +96,12 @@ impl Worker {
     }
 
     /// Returns the open pipeline with the fewest requests, once the profile has its full number of pipelines.
-    fn least_busy(&self, p: &mut ProfilePipelines) -> Option<Rc<Pipeline>> {
-        p.pipes.retain(|p| !p.is_closed());
-        if p.pipes.len() < self.shared.pool.pipelines_per_profile {
+    fn least_busy(&self, pipelines: &mut ProfilePipelines) -> Option<Rc<Pipeline>> {
+        pipelines.pipes.retain(|p| !p.is_closed());
+        if pipelines.pipes.len() < self.shared.pool.pipelines_per_profile {
             return None;
         }
-        p.pipes.iter().min_by_key(|p| p.depth()).cloned()
+        pipelines.pipes.iter().min_by_key(|p| p.depth()).cloned()
     }
 
     /// Opens another pipeline, if the pool has room or another profile can be evicted.

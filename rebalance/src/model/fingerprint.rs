@@ -38,8 +38,8 @@ impl CrossEngine {
 
     /// Returns an expression for a column that is comparable on both engines; `None` if the column is not
     /// compared.
-    fn part(&self, c: &Column) -> Option<String> {
-        let name = quote_name(&c.name);
+    fn part(&self, column: &Column) -> Option<String> {
+        let name = quote_name(&column.name);
         // Going forward, a generated column proves that both servers compute the same value. Going back, the
         // original server computes it as it always did, but without the writer's time zone, and from JSON
         // that MySQL has normalized.
@@ -50,21 +50,24 @@ impl CrossEngine {
                 .iter()
                 .any(|c| c.base_type() == "json")
         };
-        if c.generated.is_some() && self.is_rollback && (!is_stored_generated(c) || has_json()) {
+        if column.generated.is_some()
+            && self.is_rollback
+            && (!is_stored_generated(column) || has_json())
+        {
             return None;
         }
         let next = self
             .translation
             .definition(!self.is_rollback)
-            .column(&c.name);
-        if c.base_type() != "json" && next.is_some_and(|n| n.base_type() == "json") {
+            .column(&column.name);
+        if column.base_type() != "json" && next.is_some_and(|n| n.base_type() == "json") {
             // MySQL stores the parsed document rather than its text, as it would have for the original
             // writer.
             return Some(format!("{name} IS NULL"));
         }
-        Some(match c.base_type() {
+        Some(match column.base_type() {
             "float" | "double" => format!("IFNULL({}, 'null')", exact_float(&name)),
-            _ => part(c),
+            _ => part(column),
         })
     }
 }
@@ -92,9 +95,9 @@ fn exact_float(name: &str) -> String {
     format!("IF({number} = 0, '0', {exact})")
 }
 
-fn part(c: &Column) -> String {
-    let name = quote_name(&c.name);
-    let value = match c.base_type() {
+fn part(column: &Column) -> String {
+    let name = quote_name(&column.name);
+    let value = match column.base_type() {
         // The text form would lose digits.
         "float" => format!("{name} + 0e0"),
         "double" => exact_float(&name),
@@ -112,9 +115,9 @@ fn part(c: &Column) -> String {
 
 /// Returns the select expression that reads a column for copying. MariaDB stores JSON as text. A document
 /// that cannot be copied exactly arrives as its text, and verification then reports the row.
-pub(crate) fn selected(c: &Column, is_cross_engine: bool) -> String {
-    let name = quote_name(&c.name);
-    if c.base_type() == "json" && !is_cross_engine {
+pub(crate) fn selected(column: &Column, is_cross_engine: bool) -> String {
+    let name = quote_name(&column.name);
+    if column.base_type() == "json" && !is_cross_engine {
         json_document::select_item(&name)
     } else {
         name

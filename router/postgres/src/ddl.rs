@@ -25,39 +25,39 @@ pub struct PgAlteration {
 
 impl PgAlteration {
     /// Reads the clauses after the table's name.
-    pub fn of(mut c: Cursor<'_>) -> Self {
+    pub fn of(mut cursor: Cursor<'_>) -> Self {
         let mut out = Self::default();
-        while !c.at_end() {
-            out.read_clause(&mut c);
-            while !c.at_end() && !c.eat_op(Op::Comma) {
-                if !c.is_op(Op::LParen) || c.skip_group().is_none() {
-                    c.next();
+        while !cursor.at_end() {
+            out.read_clause(&mut cursor);
+            while !cursor.at_end() && !cursor.eat_op(Op::Comma) {
+                if !cursor.is_op(Op::LParen) || cursor.skip_group().is_none() {
+                    cursor.next();
                 }
             }
         }
         out
     }
 
-    fn read_clause(&mut self, c: &mut Cursor<'_>) -> Option<()> {
-        if c.eat("WAIT") {
-            c.next();
+    fn read_clause(&mut self, cursor: &mut Cursor<'_>) -> Option<()> {
+        if cursor.eat("WAIT") {
+            cursor.next();
         }
-        c.eat("NOWAIT");
-        let verb = c.eat_one(&["CHANGE", "RENAME", "DROP"])?;
+        cursor.eat("NOWAIT");
+        let verb = cursor.eat_one(&["CHANGE", "RENAME", "DROP"])?;
         let others = ["INDEX", "KEY", "PRIMARY", "FOREIGN", "CONSTRAINT", "CHECK"];
-        c.eat_one(&others).is_none().then_some(())?;
-        let is_column = c.eat("COLUMN");
-        c.eat_all(&["IF", "EXISTS"]);
+        cursor.eat_one(&others).is_none().then_some(())?;
+        let is_column = cursor.eat("COLUMN");
+        cursor.eat_all(&["IF", "EXISTS"]);
         match verb {
-            "DROP" => self.dropped.push(c.spelling()?),
+            "DROP" => self.dropped.push(cursor.spelling()?),
             "RENAME" if !is_column => {
-                c.eat_one(&["TO", "AS"]);
-                self.new_name = c.object_name();
+                cursor.eat_one(&["TO", "AS"]);
+                self.new_name = cursor.object_name();
             }
             _ => {
-                let old = c.spelling()?;
-                c.eat("TO");
-                self.renamed.push((old, c.spelling()?));
+                let old = cursor.spelling()?;
+                cursor.eat("TO");
+                self.renamed.push((old, cursor.spelling()?));
             }
         }
         Some(())

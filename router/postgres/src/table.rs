@@ -83,20 +83,22 @@ fn lex(text: &str) -> Result<Lexed, Obstacle> {
 
 impl PgForeignKey {
     /// Parses `CONSTRAINT name FOREIGN KEY ...`; `database` is that of an unqualified parent.
-    pub fn parse(c: &mut Cursor<'_>, database: &str) -> Option<Self> {
-        let name = c.eat("CONSTRAINT").then(|| c.spelling())??;
-        let columns = c.eat_all(&["FOREIGN", "KEY"]).then(|| c.name_list())??;
-        let parent = c.eat("REFERENCES").then(|| c.object_name())??;
+    pub fn parse(cursor: &mut Cursor<'_>, database: &str) -> Option<Self> {
+        let name = cursor.eat("CONSTRAINT").then(|| cursor.spelling())??;
+        let columns = cursor
+            .eat_all(&["FOREIGN", "KEY"])
+            .then(|| cursor.name_list())??;
+        let parent = cursor.eat("REFERENCES").then(|| cursor.object_name())??;
         let parent = TableName::new(parent.database.as_deref().unwrap_or(database), parent.name);
-        let referenced = c.name_list()?;
+        let referenced = cursor.name_list()?;
         let mut actions = ["RESTRICT"; 2];
-        while c.eat("ON") {
-            let event = usize::from(c.eat_one(&["DELETE", "UPDATE"])? == "UPDATE");
-            if c.eat("CASCADE") {
+        while cursor.eat("ON") {
+            let event = usize::from(cursor.eat_one(&["DELETE", "UPDATE"])? == "UPDATE");
+            if cursor.eat("CASCADE") {
                 actions[event] = "CASCADE";
-            } else if c.eat_all(&["SET", "NULL"]) {
+            } else if cursor.eat_all(&["SET", "NULL"]) {
                 actions[event] = "SET NULL";
-            } else if !c.eat("RESTRICT") && !c.eat_all(&["NO", "ACTION"]) {
+            } else if !cursor.eat("RESTRICT") && !cursor.eat_all(&["NO", "ACTION"]) {
                 return None;
             }
         }
@@ -157,16 +159,20 @@ impl PgTable {
         Ok(table)
     }
 
-    fn with_options(name: &TableName, mut c: Cursor<'_>, create: &str) -> Result<Self, Obstacle> {
-        let mut options = create[c.end_of_last()..].to_string();
+    fn with_options(
+        name: &TableName,
+        mut cursor: Cursor<'_>,
+        create: &str,
+    ) -> Result<Self, Obstacle> {
+        let mut options = create[cursor.end_of_last()..].to_string();
         let mut charset = String::new();
         let mut collation = None;
         let mut next_id = 0;
-        while let Some(token) = c.next() {
-            let word = String::from_utf8_lossy(c.bytes(token)).to_ascii_uppercase();
-            let value = c.eat_op(Op::Eq).then(|| c.next()).flatten();
+        while let Some(token) = cursor.next() {
+            let word = String::from_utf8_lossy(cursor.bytes(token)).to_ascii_uppercase();
+            let value = cursor.eat_op(Op::Eq).then(|| cursor.next()).flatten();
             let value = value.map_or(String::new(), |v| {
-                String::from_utf8_lossy(c.bytes(v)).into()
+                String::from_utf8_lossy(cursor.bytes(v)).into()
             });
             match word.as_str() {
                 "ENGINE" if !value.eq_ignore_ascii_case("InnoDB") => {
@@ -238,20 +244,20 @@ impl PgTable {
         Ok(())
     }
 
-    fn key_parts(&self, c: &mut Cursor<'_>) -> Option<Vec<PgKeyPart>> {
+    fn key_parts(&self, cursor: &mut Cursor<'_>) -> Option<Vec<PgKeyPart>> {
         let mut parts = Vec::new();
-        c.eat_op(Op::LParen).then_some(())?;
+        cursor.eat_op(Op::LParen).then_some(())?;
         loop {
-            let column = self.position(&c.spelling()?)?;
+            let column = self.position(&cursor.spelling()?)?;
             let mut prefix = None;
-            if c.eat_op(Op::LParen) {
-                prefix = Some(column_line::number(c)? as u32);
-                c.next();
+            if cursor.eat_op(Op::LParen) {
+                prefix = Some(column_line::number(cursor)? as u32);
+                cursor.next();
             }
-            c.eat("DESC");
+            cursor.eat("DESC");
             parts.push(PgKeyPart { column, prefix });
-            if !c.eat_op(Op::Comma) {
-                return c.is_op(Op::RParen).then_some(parts);
+            if !cursor.eat_op(Op::Comma) {
+                return cursor.is_op(Op::RParen).then_some(parts);
             }
         }
     }

@@ -144,37 +144,37 @@ pub fn parse(mut at: Cursor<'_>) -> Option<AccountStatement> {
 }
 
 fn definition(
-    c: &mut Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     verb: &str,
     or_replace: bool,
     are_roles: bool,
 ) -> ParseResult<AccountStatement> {
     if verb == "CREATE" {
-        let existing = match c.eat_all(&["IF", "NOT", "EXISTS"]) {
+        let existing = match cursor.eat_all(&["IF", "NOT", "EXISTS"]) {
             _ if or_replace => IfAccountExists::Replace,
             true => IfAccountExists::Skip,
             false => IfAccountExists::Fail,
         };
-        let list = options::user_list(c)?;
+        let list = options::user_list(cursor)?;
         return Ok(AccountStatement::Create {
             list,
             existing,
             are_roles,
         });
     }
-    let if_exists = c.eat_all(&["IF", "EXISTS"]);
+    let if_exists = cursor.eat_all(&["IF", "EXISTS"]);
     Ok(match verb {
         "DROP" => AccountStatement::Drop {
-            users: list(c, named_user)?,
+            users: list(cursor, named_user)?,
             if_exists,
             are_roles,
         },
         _ if are_roles => return Err(SYNTAX),
         "ALTER" => AccountStatement::Alter {
-            list: options::user_list(c)?,
+            list: options::user_list(cursor)?,
             if_exists,
         },
-        _ => AccountStatement::Rename(list(c, |c| {
+        _ => AccountStatement::Rename(list(cursor, |c| {
             let from = named_user(c)?;
             require(c.eat("TO"))?;
             Ok((from, named_user(c)?))
@@ -188,28 +188,28 @@ fn require(is_present: bool) -> ParseResult<()> {
 
 /// `item [, item] ...`
 fn list<T>(
-    c: &mut Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     item: impl Fn(&mut Cursor<'_>) -> ParseResult<T>,
 ) -> ParseResult<Vec<T>> {
-    let mut out = vec![item(c)?];
-    while c.eat_op(Op::Comma) {
-        out.push(item(c)?);
+    let mut out = vec![item(cursor)?];
+    while cursor.eat_op(Op::Comma) {
+        out.push(item(cursor)?);
     }
     Ok(out)
 }
 
-pub(crate) fn named_user(c: &mut Cursor<'_>) -> ParseResult<NamedUser> {
-    let is_current_user = c.is_word("CURRENT_USER");
-    let is_user_function = c.is_word("USER");
-    let name = c.name_or_string().ok_or(SYNTAX)?;
-    let is_call = (is_current_user || is_user_function) && c.eat_empty_parentheses();
+pub(crate) fn named_user(cursor: &mut Cursor<'_>) -> ParseResult<NamedUser> {
+    let is_current_user = cursor.is_word("CURRENT_USER");
+    let is_user_function = cursor.is_word("USER");
+    let name = cursor.name_or_string().ok_or(SYNTAX)?;
+    let is_call = (is_current_user || is_user_function) && cursor.eat_empty_parentheses();
     if is_call || is_current_user {
         return Ok(NamedUser::default());
     }
-    let host = c.peek().filter(|t| t.kind == TokenKind::UserVar);
+    let host = cursor.peek().filter(|t| t.kind == TokenKind::UserVar);
     let host = host.map(|t| {
-        c.next();
-        let raw = String::from_utf8_lossy(c.bytes(t)).into_owned();
+        cursor.next();
+        let raw = String::from_utf8_lossy(cursor.bytes(t)).into_owned();
         let host = raw.trim_start_matches('@').trim();
         host.trim_matches(['\'', '"', '`']).to_string()
     });
@@ -224,21 +224,21 @@ pub(crate) fn role_list(c: &mut Cursor<'_>) -> ParseResult<Vec<NamedUser>> {
     list(c, named_user)
 }
 
-fn role_choice(c: &mut Cursor<'_>) -> ParseResult<RoleChoice> {
-    Ok(match c.eat_one(&["NONE", "DEFAULT", "ALL"]) {
+fn role_choice(cursor: &mut Cursor<'_>) -> ParseResult<RoleChoice> {
+    Ok(match cursor.eat_one(&["NONE", "DEFAULT", "ALL"]) {
         Some("NONE") => RoleChoice::Listed(Vec::new()),
         Some("DEFAULT") => RoleChoice::Default,
-        Some(_) if c.eat("EXCEPT") => RoleChoice::AllExcept(role_list(c)?),
+        Some(_) if cursor.eat("EXCEPT") => RoleChoice::AllExcept(role_list(cursor)?),
         Some(_) => RoleChoice::AllExcept(Vec::new()),
-        None => RoleChoice::Listed(role_list(c)?),
+        None => RoleChoice::Listed(role_list(cursor)?),
     })
 }
 
 /// Parses MySQL's `SET DEFAULT ROLE roles TO users` and MariaDB's `SET DEFAULT ROLE role [FOR user]`.
-fn set_default_role(c: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
-    let default_roles = Some(role_choice(c)?);
-    let users = match c.eat_one(&["TO", "FOR"]) {
-        Some(_) => list(c, named_user)?,
+fn set_default_role(cursor: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
+    let default_roles = Some(role_choice(cursor)?);
+    let users = match cursor.eat_one(&["TO", "FOR"]) {
+        Some(_) => list(cursor, named_user)?,
         None => vec![NamedUser::default()],
     };
     let users = users.into_iter().map(|user| (user, None)).collect();
@@ -255,14 +255,14 @@ fn set_default_role(c: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
 
 /// Parses `SET PASSWORD [FOR user] = 'text' | PASSWORD('text')`. MariaDB treats a plain string as a hash and
 /// MySQL as the password, so a hash is recognized by its format.
-fn set_password(c: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
-    let user = if c.eat("FOR") {
-        named_user(c)?
+fn set_password(cursor: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
+    let user = if cursor.eat("FOR") {
+        named_user(cursor)?
     } else {
         NamedUser::default()
     };
-    require(c.eat_op(Op::Eq))?;
-    let secret = match options::hash_or_password(c)? {
+    require(cursor.eat_op(Op::Eq))?;
+    let secret = match options::hash_or_password(cursor)? {
         Secret::Hash(text) if !is_hash(&text) => Secret::Password(text),
         other => other,
     };

@@ -136,8 +136,8 @@ pub struct CreateTable {
 
 /// Parses a DDL statement; returns `None` for other statements, and an error for a malformed Shardwright
 /// clause.
-pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
-    let mut at = c;
+pub fn parse(cursor: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
+    let mut at = cursor;
     if at.eat("CREATE") {
         return create(at);
     }
@@ -164,106 +164,109 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     None
 }
 
-fn create(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
-    let or_replace = c.eat_all(&["OR", "REPLACE"]);
-    let temporary = c.eat("TEMPORARY");
-    if c.eat("TABLE") {
-        return create_table(c, or_replace, temporary);
+fn create(mut cursor: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
+    let or_replace = cursor.eat_all(&["OR", "REPLACE"]);
+    let temporary = cursor.eat("TEMPORARY");
+    if cursor.eat("TABLE") {
+        return create_table(cursor, or_replace, temporary);
     }
-    if c.eat_any(&["DATABASE", "SCHEMA"]) {
-        return create_database(c);
+    if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+        return create_database(cursor);
     }
-    let unique = c.eat("UNIQUE");
-    c.eat_one(&["FULLTEXT", "SPATIAL"]);
-    if c.eat_any(&["INDEX", "KEY"]) {
-        return create_index(c, unique).map(Ok);
+    let unique = cursor.eat("UNIQUE");
+    cursor.eat_one(&["FULLTEXT", "SPATIAL"]);
+    if cursor.eat_any(&["INDEX", "KEY"]) {
+        return create_index(cursor, unique).map(Ok);
     }
-    skip_options(&mut c);
-    while !c.at_end() {
-        if c.eat("VIEW") {
-            return create_view(c, or_replace).map(Ok);
+    skip_options(&mut cursor);
+    while !cursor.at_end() {
+        if cursor.eat("VIEW") {
+            return create_view(cursor, or_replace).map(Ok);
         }
-        if let Some(kind) = c.eat_one(&ROUTINE_KINDS).or_else(|| c.eat_one(&["SERVER"])) {
+        if let Some(kind) = cursor
+            .eat_one(&ROUTINE_KINDS)
+            .or_else(|| cursor.eat_one(&["SERVER"]))
+        {
             if kind == "PACKAGE" {
-                eat_body(&mut c);
+                eat_body(&mut cursor);
             }
-            c.eat_all(&["IF", "NOT", "EXISTS"]);
-            return routine_named(c, kind).map(Ok);
+            cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+            return routine_named(cursor, kind).map(Ok);
         }
-        c.next();
+        cursor.next();
     }
     None
 }
 
 /// Returns the keyword that gives the kind of object of a [`Ddl::Routine`], such as `PROCEDURE`.
-pub fn routine_kind(mut c: Cursor<'_>) -> Option<&'static str> {
-    c.next();
-    c.eat_all(&["OR", "REPLACE"]);
-    skip_options(&mut c);
-    c.eat("TEMPORARY");
-    c.eat_one(&ROUTINE_KINDS)
+pub fn routine_kind(mut cursor: Cursor<'_>) -> Option<&'static str> {
+    cursor.next();
+    cursor.eat_all(&["OR", "REPLACE"]);
+    skip_options(&mut cursor);
+    cursor.eat("TEMPORARY");
+    cursor.eat_one(&ROUTINE_KINDS)
 }
 
 /// Skips the options between CREATE and the object type, since a definer can be named like an object type.
-fn skip_options(c: &mut Cursor<'_>) {
+fn skip_options(cursor: &mut Cursor<'_>) {
     loop {
-        if c.eat("ALGORITHM") {
-            c.eat_op(Op::Eq);
-            c.next();
-        } else if c.eat("DEFINER") {
-            c.eat_op(Op::Eq);
-            c.next();
-            if c.is_op(Op::LParen) {
-                c.skip_group();
-            } else if c.peek().is_some_and(|t| t.kind == TokenKind::UserVar) {
-                c.next();
+        if cursor.eat("ALGORITHM") {
+            cursor.eat_op(Op::Eq);
+            cursor.next();
+        } else if cursor.eat("DEFINER") {
+            cursor.eat_op(Op::Eq);
+            cursor.next();
+            if cursor.is_op(Op::LParen) {
+                cursor.skip_group();
+            } else if cursor.peek().is_some_and(|t| t.kind == TokenKind::UserVar) {
+                cursor.next();
             }
-        } else if c.eat_all(&["SQL", "SECURITY"]) {
-            c.next();
-        } else if !c.eat("AGGREGATE") {
+        } else if cursor.eat_all(&["SQL", "SECURITY"]) {
+            cursor.next();
+        } else if !cursor.eat("AGGREGATE") {
             return;
         }
     }
 }
 
 /// Consumes the BODY of `PACKAGE BODY name`, unless `body` is the name of the package.
-fn eat_body(c: &mut Cursor<'_>) {
-    let mut next = *c;
+fn eat_body(cursor: &mut Cursor<'_>) {
+    let mut next = *cursor;
     let begins = ["AS", "IS", "SQL", "COMMENT"];
     if next.eat("BODY") && !begins.iter().any(|w| next.is_word(w)) {
-        *c = next;
+        *cursor = next;
     }
 }
 
-fn create_view(mut c: Cursor<'_>, replace: bool) -> Option<Ddl> {
-    let if_not_exists = c.eat_all(&["IF", "NOT", "EXISTS"]);
-    let view = c.object_name()?;
-    if c.is_op(Op::LParen) {
-        c.skip_group()?;
+fn create_view(mut cursor: Cursor<'_>, replace: bool) -> Option<Ddl> {
+    let if_not_exists = cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+    let view = cursor.object_name()?;
+    if cursor.is_op(Op::LParen) {
+        cursor.skip_group()?;
     }
-    c.expect_word("AS")?;
+    cursor.expect_word("AS")?;
     Some(Ddl::CreateView {
         view,
         replace,
         if_not_exists,
-        query: c.index,
+        query: cursor.index,
     })
 }
 
-fn create_database(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
-    let if_not_exists = c.eat_all(&["IF", "NOT", "EXISTS"]);
-    let name = c.name()?;
+fn create_database(mut cursor: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
+    let if_not_exists = cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+    let name = cursor.name()?;
     let mut shard = None;
-    while !c.at_end() {
-        let start = c.position();
-        if c.eat_all(&["DEFAULT", "SHARD"]) {
-            c.eat_op(Op::Eq);
-            let Some(s) = c.name_or_string() else {
-                return Some(Err(c.error("the name of the database's default shard")));
+    while !cursor.at_end() {
+        let start = cursor.position();
+        if cursor.eat_all(&["DEFAULT", "SHARD"]) {
+            cursor.eat_op(Op::Eq);
+            let Some(s) = cursor.name_or_string() else {
+                return Some(Err(cursor.error("the name of the database's default shard")));
             };
-            shard = Some((start..c.end_of_last(), s));
+            shard = Some((start..cursor.end_of_last(), s));
         } else {
-            c.next();
+            cursor.next();
         }
     }
     Some(Ok(Ddl::CreateDatabase {
@@ -273,28 +276,28 @@ fn create_database(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     }))
 }
 
-fn create_index(mut c: Cursor<'_>, unique: bool) -> Option<Ddl> {
-    c.eat_all(&["IF", "NOT", "EXISTS"]);
-    c.name()?;
-    if c.eat("USING") {
-        c.next();
+fn create_index(mut cursor: Cursor<'_>, unique: bool) -> Option<Ddl> {
+    cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+    cursor.name()?;
+    if cursor.eat("USING") {
+        cursor.next();
     }
-    c.expect_word("ON")?;
-    let table = c.object_name()?;
+    cursor.expect_word("ON")?;
+    let table = cursor.object_name()?;
     Some(Ddl::CreateIndex {
         table,
         unique,
-        columns: c.fully_indexed_columns().unwrap_or_default(),
+        columns: cursor.fully_indexed_columns().unwrap_or_default(),
     })
 }
 
 fn create_table(
-    mut c: Cursor<'_>,
+    mut cursor: Cursor<'_>,
     or_replace: bool,
     temporary: bool,
 ) -> Option<Result<Ddl, ClauseError>> {
-    let if_not_exists = c.eat_all(&["IF", "NOT", "EXISTS"]);
-    let table = c.object_name()?;
+    let if_not_exists = cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+    let table = cursor.object_name()?;
     let mut out = CreateTable {
         table,
         temporary,
@@ -306,41 +309,41 @@ fn create_table(
         clause: None,
         foreign_keys: Vec::new(),
     };
-    if c.eat("LIKE") {
-        out.like = Some(c.object_name()?);
-    } else if c.is_op(Op::LParen) && c.is_word_at(1, "LIKE") {
-        c.index += 2;
-        out.like = Some(c.object_name()?);
-        c.eat_op(Op::RParen);
-    } else if c.is_op(Op::LParen) && !begins_query(c) {
-        let open = c.index;
-        c.skip_group()?;
-        out.foreign_keys = alter::foreign_keys(c.at(open), c.index);
+    if cursor.eat("LIKE") {
+        out.like = Some(cursor.object_name()?);
+    } else if cursor.is_op(Op::LParen) && cursor.is_word_at(1, "LIKE") {
+        cursor.index += 2;
+        out.like = Some(cursor.object_name()?);
+        cursor.eat_op(Op::RParen);
+    } else if cursor.is_op(Op::LParen) && !begins_query(cursor) {
+        let open = cursor.index;
+        cursor.skip_group()?;
+        out.foreign_keys = alter::foreign_keys(cursor.at(open), cursor.index);
     }
-    Some(table_options(&mut c, &mut out).map(|()| Ddl::CreateTable(out)))
+    Some(table_options(&mut cursor, &mut out).map(|()| Ddl::CreateTable(out)))
 }
 
 /// Finds the query, COMMENT and SHARD BY after the column definitions.
-fn table_options(c: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), ClauseError> {
-    while !c.at_end() {
-        let start = c.position();
-        if c.eat_all(&["SHARD", "BY"]) {
-            out.rule = Some(parse_rule(c)?);
-            out.clause = Some(start..c.end_of_last());
-        } else if c.eat("COMMENT") {
-            c.eat_op(Op::Eq);
-            let fold_case = c.peek().is_some_and(|t| t.fold_case);
-            if let (Some(text), None) = (c.string(), &out.rule) {
+fn table_options(cursor: &mut Cursor<'_>, out: &mut CreateTable) -> Result<(), ClauseError> {
+    while !cursor.at_end() {
+        let start = cursor.position();
+        if cursor.eat_all(&["SHARD", "BY"]) {
+            out.rule = Some(parse_rule(cursor)?);
+            out.clause = Some(start..cursor.end_of_last());
+        } else if cursor.eat("COMMENT") {
+            cursor.eat_op(Op::Eq);
+            let fold_case = cursor.peek().is_some_and(|t| t.fold_case);
+            if let (Some(text), None) = (cursor.string(), &out.rule) {
                 out.rule = comment_rule(&text, start, fold_case)?;
             }
-        } else if begins_query(*c) {
-            out.query = Some(c.index);
+        } else if begins_query(*cursor) {
+            out.query = Some(cursor.index);
             return Ok(());
-        } else if c.is_op(Op::LParen) && c.is_word_at(1, "PARTITION") {
+        } else if cursor.is_op(Op::LParen) && cursor.is_word_at(1, "PARTITION") {
             // VALUES introduces partition bounds here. An unclosed list is left for the server to reject.
-            c.skip_group().or_else(|| c.next().map(drop));
+            cursor.skip_group().or_else(|| cursor.next().map(drop));
         } else {
-            c.next();
+            cursor.next();
         }
     }
     Ok(())
@@ -383,53 +386,53 @@ fn comment_rule(text: &str, at: usize, fold_case: bool) -> Result<Option<Rule>, 
     })
 }
 
-fn drop_object(mut c: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
-    let temporary = c.eat("TEMPORARY");
-    if c.eat_any(&["TABLE", "TABLES"]) {
-        let if_exists = c.eat_all(&["IF", "EXISTS"]);
-        let tables = c.list(Cursor::object_name)?;
-        eat_wait(&mut c)?;
-        c.eat_one(&["RESTRICT", "CASCADE"]);
+fn drop_object(mut cursor: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
+    let temporary = cursor.eat("TEMPORARY");
+    if cursor.eat_any(&["TABLE", "TABLES"]) {
+        let if_exists = cursor.eat_all(&["IF", "EXISTS"]);
+        let tables = cursor.list(Cursor::object_name)?;
+        eat_wait(&mut cursor)?;
+        cursor.eat_one(&["RESTRICT", "CASCADE"]);
         let drop = Ddl::DropTable {
             tables,
             if_exists,
             temporary,
         };
-        return Some(expect_end(c, drop));
+        return Some(expect_end(cursor, drop));
     }
-    if temporary && !c.is_word("SEQUENCE") {
-        return Some(Err(c.error("TABLE or SEQUENCE after DROP TEMPORARY")));
+    if temporary && !cursor.is_word("SEQUENCE") {
+        return Some(Err(cursor.error("TABLE or SEQUENCE after DROP TEMPORARY")));
     }
-    if c.eat_any(&["DATABASE", "SCHEMA"]) {
-        let if_exists = c.eat_all(&["IF", "EXISTS"]);
-        let name = c.name()?;
-        return Some(expect_end(c, Ddl::DropDatabase { name, if_exists }));
+    if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+        let if_exists = cursor.eat_all(&["IF", "EXISTS"]);
+        let name = cursor.name()?;
+        return Some(expect_end(cursor, Ddl::DropDatabase { name, if_exists }));
     }
-    if c.eat_any(&["INDEX", "KEY"]) {
-        c.eat_all(&["IF", "EXISTS"]);
-        c.name()?;
-        let table = c.eat("ON").then(|| c.object_name())??;
+    if cursor.eat_any(&["INDEX", "KEY"]) {
+        cursor.eat_all(&["IF", "EXISTS"]);
+        cursor.name()?;
+        let table = cursor.eat("ON").then(|| cursor.object_name())??;
         return Some(Ok(Ddl::DropIndex(table)));
     }
-    if c.eat("VIEW") {
-        let if_exists = c.eat_all(&["IF", "EXISTS"]);
-        let views = c.list(Cursor::object_name)?;
-        c.eat_one(&["RESTRICT", "CASCADE"]);
-        return Some(expect_end(c, Ddl::DropView { views, if_exists }));
+    if cursor.eat("VIEW") {
+        let if_exists = cursor.eat_all(&["IF", "EXISTS"]);
+        let views = cursor.list(Cursor::object_name)?;
+        cursor.eat_one(&["RESTRICT", "CASCADE"]);
+        return Some(expect_end(cursor, Ddl::DropView { views, if_exists }));
     }
-    let kind = c.eat_one(&ROUTINE_KINDS)?;
-    c.eat_all(&["IF", "EXISTS"]);
+    let kind = cursor.eat_one(&ROUTINE_KINDS)?;
+    cursor.eat_all(&["IF", "EXISTS"]);
     if kind == "TRIGGER" {
-        let name = c.trigger_name()?;
-        return Some(expect_end(c, Ddl::Routine(name)));
+        let name = cursor.trigger_name()?;
+        return Some(expect_end(cursor, Ddl::Routine(name)));
     }
-    routine_named(c, kind).map(Ok)
+    routine_named(cursor, kind).map(Ok)
 }
 
-fn routine_named(mut c: Cursor<'_>, kind: &str) -> Option<Ddl> {
+fn routine_named(mut cursor: Cursor<'_>, kind: &str) -> Option<Ddl> {
     let name = match kind {
-        "TRIGGER" => c.trigger_name(),
-        _ => c.object_name(),
+        "TRIGGER" => cursor.trigger_name(),
+        _ => cursor.object_name(),
     };
     name.map(Ddl::Routine)
 }
@@ -440,60 +443,65 @@ pub(crate) fn expect_end<T>(c: Cursor<'_>, parsed: T) -> Result<T, ClauseError> 
     require(c.at_end(), &c, "the end of the statement").map(|()| parsed)
 }
 
-fn rename(mut c: Cursor<'_>) -> Option<Ddl> {
-    c.eat_one(&["TABLE", "TABLES"])?;
-    let if_exists = c.eat_all(&["IF", "EXISTS"]);
-    let pairs = c.list(|c| {
+fn rename(mut cursor: Cursor<'_>) -> Option<Ddl> {
+    cursor.eat_one(&["TABLE", "TABLES"])?;
+    let if_exists = cursor.eat_all(&["IF", "EXISTS"]);
+    let pairs = cursor.list(|c| {
         let from = c.object_name()?;
         eat_wait(c)?;
         c.expect_word("TO")?;
         Some((from, c.object_name()?))
     })?;
-    c.at_end().then_some(Ddl::RenameTable { pairs, if_exists })
+    cursor
+        .at_end()
+        .then_some(Ddl::RenameTable { pairs, if_exists })
 }
 
 /// The seconds of `WAIT n` (0 for `NOWAIT`) in DROP TABLE or TRUNCATE, which shards receive without the
 /// clause. `None` without it, and for other statements.
-pub fn lock_wait_seconds(mut c: Cursor<'_>) -> Option<u32> {
-    let verb = c.eat_one(&["DROP", "TRUNCATE"])?;
-    if !c.eat_any(&["TABLE", "TABLES"]) && verb == "DROP" {
+pub fn lock_wait_seconds(mut cursor: Cursor<'_>) -> Option<u32> {
+    let verb = cursor.eat_one(&["DROP", "TRUNCATE"])?;
+    if !cursor.eat_any(&["TABLE", "TABLES"]) && verb == "DROP" {
         return None;
     }
-    c.eat_all(&["IF", "EXISTS"]);
-    c.list(Cursor::object_name)?;
-    match c.eat_one(&["WAIT", "NOWAIT"])? {
-        "WAIT" => std::str::from_utf8(c.bytes(c.peek()?)).ok()?.parse().ok(),
+    cursor.eat_all(&["IF", "EXISTS"]);
+    cursor.list(Cursor::object_name)?;
+    match cursor.eat_one(&["WAIT", "NOWAIT"])? {
+        "WAIT" => std::str::from_utf8(cursor.bytes(cursor.peek()?))
+            .ok()?
+            .parse()
+            .ok(),
         _ => Some(0),
     }
 }
 
 /// True if RENAME TABLE or ALTER TABLE has `NOWAIT` after a table name.
-pub fn has_nowait(mut c: Cursor<'_>) -> bool {
+pub fn has_nowait(mut cursor: Cursor<'_>) -> bool {
     let mut find = || {
-        while !c.eat_any(&["TABLE", "TABLES"]) {
-            c.next()?;
+        while !cursor.eat_any(&["TABLE", "TABLES"]) {
+            cursor.next()?;
         }
-        c.eat_all(&["IF", "EXISTS"]);
+        cursor.eat_all(&["IF", "EXISTS"]);
         loop {
-            c.object_name()?;
-            if c.eat("NOWAIT") {
+            cursor.object_name()?;
+            if cursor.eat("NOWAIT") {
                 return Some(());
             }
-            eat_wait(&mut c)?;
-            c.eat_one(&["TO"])?;
-            c.object_name()?;
-            c.expect_op(Op::Comma)?;
+            eat_wait(&mut cursor)?;
+            cursor.eat_one(&["TO"])?;
+            cursor.object_name()?;
+            cursor.expect_op(Op::Comma)?;
         }
     };
     find().is_some()
 }
 
 /// Consumes an optional `WAIT n` or `NOWAIT`; returns `None` if WAIT has no number.
-pub(crate) fn eat_wait(c: &mut Cursor<'_>) -> Option<()> {
-    if c.eat("WAIT") {
-        c.next().filter(|t| t.kind == TokenKind::Int)?;
+pub(crate) fn eat_wait(cursor: &mut Cursor<'_>) -> Option<()> {
+    if cursor.eat("WAIT") {
+        cursor.next().filter(|t| t.kind == TokenKind::Int)?;
     } else {
-        c.eat("NOWAIT");
+        cursor.eat("NOWAIT");
     }
     Some(())
 }

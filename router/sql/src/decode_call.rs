@@ -37,25 +37,25 @@ pub enum DecodeCall {
 
 impl DecodeCall {
     /// Consumes a call. `param` is the index of the next parameter.
-    pub fn parse(c: &mut Cursor<'_>, mut param: u16) -> Option<Self> {
+    pub fn parse(cursor: &mut Cursor<'_>, mut param: u16) -> Option<Self> {
         let param = &mut param;
-        let call = if opens(c, "UUID_TO_BIN") {
-            let text = argument(c, param)?;
-            let swap = if c.eat_op(Op::Comma) {
-                argument(c, param)?
+        let call = if opens(cursor, "UUID_TO_BIN") {
+            let text = argument(cursor, param)?;
+            let swap = if cursor.eat_op(Op::Comma) {
+                argument(cursor, param)?
             } else {
                 ConstantArgument::Boolean(false)
             };
             Self::UuidToBin(text, swap)
-        } else if !opens(c, "UNHEX") {
+        } else if !opens(cursor, "UNHEX") {
             return None;
-        } else if opens(c, "REPLACE") {
-            let mut before = |op| argument(c, param).filter(|_| c.eat_op(op));
+        } else if opens(cursor, "REPLACE") {
+            let mut before = |op| argument(cursor, param).filter(|_| cursor.eat_op(op));
             Self::UnhexReplace([before(Op::Comma)?, before(Op::Comma)?, before(Op::RParen)?])
         } else {
-            Self::Unhex(argument(c, param)?)
+            Self::Unhex(argument(cursor, param)?)
         };
-        c.eat_op(Op::RParen).then_some(call)
+        cursor.eat_op(Op::RParen).then_some(call)
     }
 }
 
@@ -65,12 +65,12 @@ fn opens(c: &mut Cursor<'_>, function: &str) -> bool {
     is_call && c.eat(function) && c.eat_op(Op::LParen)
 }
 
-fn argument(c: &mut Cursor<'_>, param: &mut u16) -> Option<ConstantArgument> {
-    if let Some(word) = c.eat_one(&["TRUE", "FALSE"]) {
+fn argument(cursor: &mut Cursor<'_>, param: &mut u16) -> Option<ConstantArgument> {
+    if let Some(word) = cursor.eat_one(&["TRUE", "FALSE"]) {
         return Some(ConstantArgument::Boolean(word == "TRUE"));
     }
-    let index = c.index as u32;
-    let token = c.next()?;
+    let index = cursor.index as u32;
+    let token = cursor.next()?;
     if token.kind == TokenKind::Param {
         let n = *param;
         *param = n.checked_add(1)?;

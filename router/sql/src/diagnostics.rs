@@ -43,19 +43,19 @@ pub enum ConditionItem {
 }
 
 /// Parses `GET [CURRENT] DIAGNOSTICS ...`; returns `None` for forms that session state cannot serve.
-pub fn parse(mut c: Cursor<'_>) -> Option<GetDiagnostics> {
-    c.expect_word("GET")?;
-    c.eat("CURRENT");
-    c.expect_word("DIAGNOSTICS")?;
-    if !c.eat("CONDITION") {
+pub fn parse(mut cursor: Cursor<'_>) -> Option<GetDiagnostics> {
+    cursor.expect_word("GET")?;
+    cursor.eat("CURRENT");
+    cursor.expect_word("DIAGNOSTICS")?;
+    if !cursor.eat("CONDITION") {
         let items = [
             ("NUMBER", StatementItem::Number),
             ("ROW_COUNT", StatementItem::RowCount),
         ];
-        return Some(GetDiagnostics::Statement(list(c, &items)?));
+        return Some(GetDiagnostics::Statement(list(cursor, &items)?));
     }
-    let which = c.next()?;
-    let text = c.text.get(which.range())?;
+    let which = cursor.next()?;
+    let text = cursor.text.get(which.range())?;
     let number = match which.kind {
         TokenKind::UserVar => ConditionNumber::Variable(user_variable_name(text)?),
         _ => ConditionNumber::Literal(std::str::from_utf8(text).ok()?.parse().ok()?),
@@ -65,19 +65,19 @@ pub fn parse(mut c: Cursor<'_>) -> Option<GetDiagnostics> {
         ("MESSAGE_TEXT", ConditionItem::Text),
         ("MYSQL_ERRNO", ConditionItem::Code),
     ];
-    Some(GetDiagnostics::Condition(number, list(c, &items)?))
+    Some(GetDiagnostics::Condition(number, list(cursor, &items)?))
 }
 
 /// Parses `@a = ITEM, @b = ITEM` up to the end of the statement.
-fn list<T: Copy>(mut c: Cursor<'_>, items: &[(&str, T)]) -> Option<Vec<(String, T)>> {
-    let assignments = c.list(|c| {
+fn list<T: Copy>(mut cursor: Cursor<'_>, items: &[(&str, T)]) -> Option<Vec<(String, T)>> {
+    let assignments = cursor.list(|c| {
         let target = c.next().filter(|t| t.kind == TokenKind::UserVar)?;
         let name = user_variable_name(c.bytes(target))?;
         c.expect_op(Op::Eq)?;
         let (_, item) = items.iter().find(|(word, _)| c.eat(word))?;
         Some((name, *item))
     })?;
-    c.at_end().then_some(assignments)
+    cursor.at_end().then_some(assignments)
 }
 
 #[cfg(test)]

@@ -132,42 +132,45 @@ pub struct Insert {
 }
 
 /// Parses INSERT or REPLACE; returns `None` for other statements and for unrecognized syntax.
-pub fn parse(mut c: Cursor<'_>) -> Option<Insert> {
-    let replace = c.eat("REPLACE");
-    if !replace && !c.eat("INSERT") {
+pub fn parse(mut cursor: Cursor<'_>) -> Option<Insert> {
+    let replace = cursor.eat("REPLACE");
+    if !replace && !cursor.eat("INSERT") {
         return None;
     }
     let mut ignore = false;
     loop {
-        if c.eat("IGNORE") {
+        if cursor.eat("IGNORE") {
             ignore = true;
-        } else if !c.eat_any(&["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"]) && !eat_hint(&mut c) {
+        } else if !cursor.eat_any(&["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED"])
+            && !eat_hint(&mut cursor)
+        {
             break;
         }
     }
-    c.eat("INTO");
-    let table = c.object_name()?;
-    if c.eat("PARTITION") {
-        c.skip_group()?;
+    cursor.eat("INTO");
+    let table = cursor.object_name()?;
+    if cursor.eat("PARTITION") {
+        cursor.skip_group()?;
     }
     let mut columns = None;
     let mut columns_close = None;
-    if c.is_op(Op::LParen) && !c.is_word_at(1, "SELECT") && !c.is_word_at(1, "WITH") {
-        columns = Some(column_list(&mut c)?);
-        columns_close = Some(c.index as u32 - 1);
+    if cursor.is_op(Op::LParen) && !cursor.is_word_at(1, "SELECT") && !cursor.is_word_at(1, "WITH")
+    {
+        columns = Some(column_list(&mut cursor)?);
+        columns_close = Some(cursor.index as u32 - 1);
     }
     let mut params = 0;
-    let source = source(&mut c, &mut columns, &mut params)?;
+    let source = source(&mut cursor, &mut columns, &mut params)?;
     if let InsertSource::Select(_) = source {
-        skip_query(&mut c, &mut params)?;
+        skip_query(&mut cursor, &mut params)?;
     }
-    let tail = c.index as u32;
-    let alias = if c.eat("AS") {
-        Some(row_alias(&mut c)?)
+    let tail = cursor.index as u32;
+    let alias = if cursor.eat("AS") {
+        Some(row_alias(&mut cursor)?)
     } else {
         None
     };
-    let (on_duplicate, returning) = tail_clauses(&mut c)?;
+    let (on_duplicate, returning) = tail_clauses(&mut cursor)?;
     let params_in_rows = params;
     Some(Insert {
         replace,
@@ -191,98 +194,107 @@ fn eat_hint(c: &mut Cursor<'_>) -> bool {
 }
 
 /// Parses a column list such as `(a, t.b)`, which may be empty.
-fn column_list(c: &mut Cursor<'_>) -> Option<Vec<String>> {
-    c.eat_op(Op::LParen);
-    if c.eat_op(Op::RParen) {
+fn column_list(cursor: &mut Cursor<'_>) -> Option<Vec<String>> {
+    cursor.eat_op(Op::LParen);
+    if cursor.eat_op(Op::RParen) {
         return Some(Vec::new());
     }
-    let names = c.list(Cursor::column_name)?;
-    c.eat_op(Op::RParen).then_some(names)
+    let names = cursor.list(Cursor::column_name)?;
+    cursor.eat_op(Op::RParen).then_some(names)
 }
 
 fn source(
-    c: &mut Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     columns: &mut Option<Vec<String>>,
     params: &mut u16,
 ) -> Option<InsertSource> {
-    if c.eat("VALUES") || c.eat("VALUE") {
-        let rows = c.list(|c| row(c, params))?;
+    if cursor.eat("VALUES") || cursor.eat("VALUE") {
+        let rows = cursor.list(|c| row(c, params))?;
         return Some(InsertSource::Values(Arc::new(rows)));
     }
-    if c.eat("SET") {
-        let (names, values) = assignments(c, params)?;
+    if cursor.eat("SET") {
+        let (names, values) = assignments(cursor, params)?;
         *columns = Some(names);
         return Some(InsertSource::Set(values));
     }
-    let select =
-        c.is_op(Op::LParen) || c.is_word("SELECT") || c.is_word("WITH") || c.is_word("TABLE");
-    select.then_some(InsertSource::Select(c.index as u32))
+    let select = cursor.is_op(Op::LParen)
+        || cursor.is_word("SELECT")
+        || cursor.is_word("WITH")
+        || cursor.is_word("TABLE");
+    select.then_some(InsertSource::Select(cursor.index as u32))
 }
 
 /// Skips the source query, stopping at the INSERT clauses that follow it.
-fn skip_query(c: &mut Cursor<'_>, params: &mut u16) -> Option<()> {
+fn skip_query(cursor: &mut Cursor<'_>, params: &mut u16) -> Option<()> {
     let mut depth = 0usize;
-    while let Some(t) = c.peek() {
+    while let Some(t) = cursor.peek() {
         match t.kind {
             TokenKind::Op(Op::LParen) => depth += 1,
             TokenKind::Op(Op::RParen) => depth = depth.checked_sub(1)?,
             TokenKind::Op(Op::Semicolon) if depth == 0 => break,
             TokenKind::Param => *params = params.checked_add(1)?,
             _ if depth > 0 => {}
-            _ if c.is_word("ON") && c.is_word_at(1, "DUPLICATE") && c.is_word_at(2, "KEY") => break,
-            _ if c.is_word("RETURNING") => break,
+            _ if cursor.is_word("ON")
+                && cursor.is_word_at(1, "DUPLICATE")
+                && cursor.is_word_at(2, "KEY") =>
+            {
+                break;
+            }
+            _ if cursor.is_word("RETURNING") => break,
             _ => {}
         }
-        c.next();
+        cursor.next();
     }
     Some(())
 }
 
-fn row(c: &mut Cursor<'_>, params: &mut u16) -> Option<Row> {
-    c.eat("ROW");
-    let start = c.index as u32;
+fn row(cursor: &mut Cursor<'_>, params: &mut u16) -> Option<Row> {
+    cursor.eat("ROW");
+    let start = cursor.index as u32;
     let first = *params;
-    c.expect_op(Op::LParen)?;
+    cursor.expect_op(Op::LParen)?;
     let mut values = Vec::new();
-    if !c.is_op(Op::RParen) {
-        values = c.list(|c| value(c, params))?;
+    if !cursor.is_op(Op::RParen) {
+        values = cursor.list(|c| value(c, params))?;
     }
-    c.expect_op(Op::RParen)?;
+    cursor.expect_op(Op::RParen)?;
     values.shrink_to_fit();
     Some(Row {
-        tokens: start..c.index as u32,
+        tokens: start..cursor.index as u32,
         params: first..*params,
         values,
     })
 }
 
 /// Parses one value, up to a top-level comma, a closing parenthesis or the end of the rows.
-fn value(c: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
-    let start = c.index;
+fn value(cursor: &mut Cursor<'_>, params: &mut u16) -> Option<Value> {
+    let start = cursor.index;
     let first_param = *params;
     let mut depth = 0usize;
-    while let Some(t) = c.peek() {
+    while let Some(t) = cursor.peek() {
         match t.kind {
             TokenKind::Op(Op::LParen) => depth += 1,
             TokenKind::Op(Op::RParen) if depth == 0 => break,
             TokenKind::Op(Op::RParen) => depth -= 1,
             TokenKind::Op(Op::Comma | Op::Semicolon) if depth == 0 => break,
             TokenKind::Param => *params = params.checked_add(1)?,
-            TokenKind::Word if depth == 0 && c.is_word("ON") && c.is_word_at(1, "DUPLICATE") => {
+            TokenKind::Word
+                if depth == 0 && cursor.is_word("ON") && cursor.is_word_at(1, "DUPLICATE") =>
+            {
                 break;
             }
-            TokenKind::Word if depth == 0 && c.is_any(&["RETURNING", "AS"]) => break,
+            TokenKind::Word if depth == 0 && cursor.is_any(&["RETURNING", "AS"]) => break,
             _ => {}
         }
-        c.next();
+        cursor.next();
     }
-    let mut at = c.at(start);
-    let kind = value_kind(&at, c.index - start, first_param)?;
+    let mut at = cursor.at(start);
+    let kind = value_kind(&at, cursor.index - start, first_param)?;
     let decodes = kind == ValueKind::Expression
         && DecodeCall::parse(&mut at, first_param).is_some()
-        && at.index == c.index;
+        && at.index == cursor.index;
     Some(Value {
-        tokens: start as u32..c.index as u32,
+        tokens: start as u32..cursor.index as u32,
         kind,
         decode_call: decodes.then_some(DecodeCallSite {
             token: start as u32,
@@ -314,8 +326,8 @@ fn value_kind(at: &Cursor<'_>, count: usize, param: u16) -> Option<ValueKind> {
     })
 }
 
-fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec<Value>)> {
-    let pairs = c.list(|c| {
+fn assignments(cursor: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec<Value>)> {
+    let pairs = cursor.list(|c| {
         let name = c.column_name()?;
         c.expect_op(Op::Eq).or_else(|| c.expect_op(Op::Assign))?;
         Some((name, value(c, params)?))
@@ -323,11 +335,11 @@ fn assignments(c: &mut Cursor<'_>, params: &mut u16) -> Option<(Vec<String>, Vec
     Some(pairs.into_iter().unzip())
 }
 
-fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
-    let name = c.name()?;
-    let start = c.index as u32;
-    let columns = if c.is_op(Op::LParen) {
-        Some((c.name_list()?, start..c.index as u32))
+fn row_alias(cursor: &mut Cursor<'_>) -> Option<RowAlias> {
+    let name = cursor.name()?;
+    let start = cursor.index as u32;
+    let columns = if cursor.is_op(Op::LParen) {
+        Some((cursor.name_list()?, start..cursor.index as u32))
     } else {
         None
     };
@@ -335,14 +347,14 @@ fn row_alias(c: &mut Cursor<'_>) -> Option<RowAlias> {
 }
 
 /// Parses ON DUPLICATE KEY UPDATE and detects RETURNING.
-fn tail_clauses(c: &mut Cursor<'_>) -> Option<(Option<Vec<String>>, bool)> {
+fn tail_clauses(cursor: &mut Cursor<'_>) -> Option<(Option<Vec<String>>, bool)> {
     let mut on_duplicate = None;
-    if c.eat_all(&["ON", "DUPLICATE", "KEY", "UPDATE"]) {
+    if cursor.eat_all(&["ON", "DUPLICATE", "KEY", "UPDATE"]) {
         let mut ignored = 0;
-        on_duplicate = Some(assignments(c, &mut ignored)?.0);
+        on_duplicate = Some(assignments(cursor, &mut ignored)?.0);
     }
-    let returning = c.is_word("RETURNING");
-    (returning || c.at_end()).then_some((on_duplicate, returning))
+    let returning = cursor.is_word("RETURNING");
+    (returning || cursor.at_end()).then_some((on_duplicate, returning))
 }
 
 /// Converts a token range to a byte range.

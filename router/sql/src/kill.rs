@@ -29,39 +29,40 @@ impl std::fmt::Display for KillTarget {
 }
 
 /// Parses what follows the word KILL.
-pub(crate) fn parse(mut c: Cursor<'_>) -> Statement {
-    c.eat_one(&["HARD", "SOFT"]);
-    let query = c.eat_one(&["CONNECTION", "QUERY"]) == Some("QUERY");
-    let is_enclosed = c.eat_op(Op::LParen);
-    let target = target(&mut c).filter(|_| !is_enclosed || c.eat_op(Op::RParen));
+pub(crate) fn parse(mut cursor: Cursor<'_>) -> Statement {
+    cursor.eat_one(&["HARD", "SOFT"]);
+    let query = cursor.eat_one(&["CONNECTION", "QUERY"]) == Some("QUERY");
+    let is_enclosed = cursor.eat_op(Op::LParen);
+    let target = target(&mut cursor).filter(|_| !is_enclosed || cursor.eat_op(Op::RParen));
     match target {
-        Some(_) => {
-            expect_end(c, Statement::Kill { query, target }).unwrap_or_else(Statement::BadClause)
-        }
+        Some(_) => expect_end(cursor, Statement::Kill { query, target })
+            .unwrap_or_else(Statement::BadClause),
         None => Statement::Kill { query, target },
     }
 }
 
-fn target(c: &mut Cursor<'_>) -> Option<KillTarget> {
-    if c.eat("CONNECTION_ID") {
-        return c.eat_empty_parentheses().then_some(KillTarget::Current);
+fn target(cursor: &mut Cursor<'_>) -> Option<KillTarget> {
+    if cursor.eat("CONNECTION_ID") {
+        return cursor
+            .eat_empty_parentheses()
+            .then_some(KillTarget::Current);
     }
     // Unsigned parameters are substituted in this form.
-    if c.eat("CAST") {
-        let is_open = c.eat_op(Op::LParen);
-        let target = operand(c)?;
-        let is_closed = c.eat_all(&["AS", "UNSIGNED"]) && c.eat_op(Op::RParen);
+    if cursor.eat("CAST") {
+        let is_open = cursor.eat_op(Op::LParen);
+        let target = operand(cursor)?;
+        let is_closed = cursor.eat_all(&["AS", "UNSIGNED"]) && cursor.eat_op(Op::RParen);
         return (is_open && is_closed).then_some(target);
     }
-    operand(c)
+    operand(cursor)
 }
 
-fn operand(c: &mut Cursor<'_>) -> Option<KillTarget> {
-    if let Some(digits) = c.string() {
+fn operand(cursor: &mut Cursor<'_>) -> Option<KillTarget> {
+    if let Some(digits) = cursor.string() {
         return digits.parse().ok().map(KillTarget::Id);
     }
-    let token = c.next()?;
-    let text = std::str::from_utf8(c.bytes(token)).ok()?;
+    let token = cursor.next()?;
+    let text = std::str::from_utf8(cursor.bytes(token)).ok()?;
     match token.kind {
         TokenKind::UserVar => Some(KillTarget::Variable(text.to_string())),
         TokenKind::Param => Some(KillTarget::Parameter),

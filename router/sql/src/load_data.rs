@@ -15,21 +15,21 @@ pub struct Load {
 }
 
 /// Parses LOAD DATA or LOAD XML; returns `None` for other statements.
-pub fn parse(mut c: Cursor<'_>) -> Option<Load> {
-    c.expect_word("LOAD")?;
-    c.eat_one(&["DATA", "XML"])?;
-    c.eat_one(&["LOW_PRIORITY", "CONCURRENT"]);
-    let local = c.eat("LOCAL");
-    c.expect_word("INFILE")?;
-    c.string()?;
-    let replace = c.eat("REPLACE");
-    c.eat("IGNORE");
-    if !c.eat_all(&["INTO", "TABLE"]) {
+pub fn parse(mut cursor: Cursor<'_>) -> Option<Load> {
+    cursor.expect_word("LOAD")?;
+    cursor.eat_one(&["DATA", "XML"])?;
+    cursor.eat_one(&["LOW_PRIORITY", "CONCURRENT"]);
+    let local = cursor.eat("LOCAL");
+    cursor.expect_word("INFILE")?;
+    cursor.string()?;
+    let replace = cursor.eat("REPLACE");
+    cursor.eat("IGNORE");
+    if !cursor.eat_all(&["INTO", "TABLE"]) {
         return None;
     }
     Some(Load {
         local,
         replace,
-        table: c.object_name()?,
+        table: cursor.object_name()?,
     })
 }

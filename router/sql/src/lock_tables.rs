@@ -25,10 +25,10 @@ pub struct LockedTable {
 }
 
 /// Parses LOCK TABLES; returns `None` for other statements and for invalid syntax.
-pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
-    c.expect_word("LOCK")?;
-    c.eat_one(&["TABLES", "TABLE"])?;
-    let tables = c.list(|c| {
+pub fn parse(mut cursor: Cursor<'_>) -> Option<LockTables> {
+    cursor.expect_word("LOCK")?;
+    cursor.eat_one(&["TABLES", "TABLE"])?;
+    let tables = cursor.list(|c| {
         let start = c.position();
         let table = c.object_name()?;
         let mut alias = table.name.clone();
@@ -45,27 +45,27 @@ pub fn parse(mut c: Cursor<'_>) -> Option<LockTables> {
             range,
         })
     })?;
-    let start = c.position();
+    let start = cursor.position();
     let tail = match () {
-        () if c.at_end() => start..start,
-        () if c.eat("NOWAIT") => start..c.end_of_last(),
-        () if c.eat("WAIT") => {
-            c.next()?;
-            start..c.end_of_last()
+        () if cursor.at_end() => start..start,
+        () if cursor.eat("NOWAIT") => start..cursor.end_of_last(),
+        () if cursor.eat("WAIT") => {
+            cursor.next()?;
+            start..cursor.end_of_last()
         }
         () => return None,
     };
-    c.at_end().then_some(LockTables { tables, tail })
+    cursor.at_end().then_some(LockTables { tables, tail })
 }
 
-fn kind(c: &mut Cursor<'_>) -> Option<()> {
-    if c.eat("READ") {
-        c.eat("LOCAL");
+fn kind(cursor: &mut Cursor<'_>) -> Option<()> {
+    if cursor.eat("READ") {
+        cursor.eat("LOCAL");
         return Some(());
     }
-    c.eat("LOW_PRIORITY");
-    c.expect_word("WRITE")?;
-    c.eat("CONCURRENT");
+    cursor.eat("LOW_PRIORITY");
+    cursor.expect_word("WRITE")?;
+    cursor.eat("CONCURRENT");
     Some(())
 }
 

@@ -30,29 +30,29 @@ pub enum ParameterValue {
 
 /// Parses an optional USING clause up to the end of the statement; returns `None` if it contains anything but
 /// variables and literals.
-pub fn parse_using(mut c: Cursor<'_>) -> Option<Vec<UsingArgument<'_>>> {
+pub fn parse_using(mut cursor: Cursor<'_>) -> Option<Vec<UsingArgument<'_>>> {
     let mut list = Vec::new();
-    let mut has_more = c.eat("USING");
+    let mut has_more = cursor.eat("USING");
     while has_more {
-        let start = c.position();
-        let is_null = c.is_word("NULL");
-        let is_signed = c.eat_op(Op::Minus);
-        let kind = c.next()?.kind;
-        let written = c.text.get(start..c.end_of_last())?;
+        let start = cursor.position();
+        let is_null = cursor.is_word("NULL");
+        let is_signed = cursor.eat_op(Op::Minus);
+        let kind = cursor.next()?.kind;
+        let written = cursor.text.get(start..cursor.end_of_last())?;
         let as_written = || UsingArgument::Value(ParameterValue::Literal(written.to_vec()));
         list.push(match kind {
             TokenKind::Int | TokenKind::Decimal | TokenKind::Float => as_written(),
             _ if is_signed => return None,
             TokenKind::UserVar => UsingArgument::Variable(written),
             TokenKind::Str => {
-                UsingArgument::Value(ParameterValue::Text(unescape(written, c.mode)?.into()))
+                UsingArgument::Value(ParameterValue::Text(unescape(written, cursor.mode)?.into()))
             }
             _ if is_null => as_written(),
             _ => return None,
         });
-        has_more = c.eat_op(Op::Comma);
+        has_more = cursor.eat_op(Op::Comma);
     }
-    c.at_end().then_some(list)
+    cursor.at_end().then_some(list)
 }
 
 /// Substitutes `values` for the `?` markers in order, preserving result column names. The error describes a
@@ -114,10 +114,10 @@ pub fn substitute(
 }
 
 /// True if the `?` at the cursor is only compared, stored or used as a row count, not computed with.
-fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
-    let back = |n: usize| c.at(c.index.saturating_sub(n));
+fn is_plain_value(cursor: Cursor<'_>, is_in_list: bool) -> bool {
+    let back = |n: usize| cursor.at(cursor.index.saturating_sub(n));
     let before = back(1);
-    let after = c.peek_at(1).map(|t| t.kind);
+    let after = cursor.peek_at(1).map(|t| t.kind);
     let compares = [
         Op::Eq,
         Op::Lt,
@@ -135,15 +135,17 @@ fn is_plain_value(c: Cursor<'_>, is_in_list: bool) -> bool {
         || before.is_op(Op::LParen) && is_in_list;
     let ends = match after {
         None | Some(TokenKind::Op(Op::Comma | Op::RParen | Op::Semicolon)) => true,
-        Some(TokenKind::Word) => !["DIV", "MOD", "COLLATE"].iter().any(|w| c.is_word_at(1, w)),
+        Some(TokenKind::Word) => !["DIV", "MOD", "COLLATE"]
+            .iter()
+            .any(|w| cursor.is_word_at(1, w)),
         Some(_) => false,
     };
     begins && ends
 }
 
 /// True if the `?` at the cursor is an argument of LIMIT, OFFSET or FETCH.
-fn is_row_count(c: Cursor<'_>) -> bool {
-    let back = |n: usize| c.at(c.index.saturating_sub(n));
+fn is_row_count(cursor: Cursor<'_>) -> bool {
+    let back = |n: usize| cursor.at(cursor.index.saturating_sub(n));
     back(1).is_word("LIMIT")
         || back(1).is_word("OFFSET")
         || back(2).is_word("FETCH")
@@ -201,23 +203,26 @@ fn mixes_types(start: Cursor<'_>, tokens: &[Token], values: &[ParameterValue]) -
 }
 
 /// Returns the token indexes of the IN list items, or of the BETWEEN bounds, at the cursor.
-fn compared_together(c: Cursor<'_>) -> Vec<usize> {
-    let at = c.index;
-    if c.is_word("BETWEEN") && c.is_word_at(2, "AND") {
-        return vec![at + 1, at + 3 + usize::from(c.at(at + 3).is_op(Op::Minus))];
+fn compared_together(cursor: Cursor<'_>) -> Vec<usize> {
+    let at = cursor.index;
+    if cursor.is_word("BETWEEN") && cursor.is_word_at(2, "AND") {
+        return vec![
+            at + 1,
+            at + 3 + usize::from(cursor.at(at + 3).is_op(Op::Minus)),
+        ];
     }
     let mut items = Vec::new();
-    if !c.is_word("IN") || !c.at(at + 1).is_op(Op::LParen) {
+    if !cursor.is_word("IN") || !cursor.at(at + 1).is_op(Op::LParen) {
         return items;
     }
     let mut depth = 0;
     for n in 2.. {
-        match c.peek_at(n).map(|t| t.kind) {
+        match cursor.peek_at(n).map(|t| t.kind) {
             Some(TokenKind::Op(Op::LParen)) => depth += 1,
             Some(TokenKind::Op(Op::RParen)) if depth > 0 => depth -= 1,
             None | Some(TokenKind::Op(Op::RParen)) => break,
             _ if depth > 0 => {}
-            _ if c.is_word_at(n, "SELECT") => return Vec::new(),
+            _ if cursor.is_word_at(n, "SELECT") => return Vec::new(),
             _ => items.push(at + n),
         }
     }

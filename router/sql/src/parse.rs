@@ -211,16 +211,16 @@ pub fn params_before(span: Span) -> Option<u16> {
 }
 
 /// The line of the end carries `params_before`: counting them for each item of a list would be quadratic.
-fn span(t: Token, params_before: usize) -> Span {
+fn span(token: Token, params_before: usize) -> Span {
     let at = |byte: u32| Location {
         line: 1,
         column: u64::from(byte) + 1,
     };
     Span {
-        start: at(t.start),
+        start: at(token.start),
         end: Location {
             line: 1 + params_before as u64,
-            ..at(t.end)
+            ..at(token.end)
         },
     }
 }
@@ -349,14 +349,14 @@ fn convert_reserved_word(text: &[u8], tokens: &[Token], at: usize) -> Option<Pt>
     }))
 }
 
-fn convert(text: &[u8], t: Token, mode: LexMode) -> Option<Pt> {
-    let raw = String::from_utf8_lossy(text.get(t.range())?);
-    Some(match t.kind {
+fn convert(text: &[u8], token: Token, mode: LexMode) -> Option<Pt> {
+    let raw = String::from_utf8_lossy(text.get(token.range())?);
+    Some(match token.kind {
         TokenKind::Word if raw == "\\N" => Pt::make_keyword("NULL"),
-        TokenKind::Word => Pt::make_word(&stored_name(&raw, t.fold_case), None),
-        TokenKind::QuotedName => Pt::make_word(&name_of(text, t)?, Some('`')),
+        TokenKind::Word => Pt::make_word(&stored_name(&raw, token.fold_case), None),
+        TokenKind::QuotedName => Pt::make_word(&name_of(text, token)?, Some('`')),
         TokenKind::Str => {
-            let bytes = unescape(&text[t.range()], mode)?;
+            let bytes = unescape(&text[token.range()], mode)?;
             Pt::SingleQuotedString(String::from_utf8_lossy(&bytes).into_owned())
         }
         TokenKind::Int | TokenKind::Decimal | TokenKind::Float => {

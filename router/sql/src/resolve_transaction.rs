@@ -13,11 +13,15 @@ pub struct Resolve {
 }
 
 /// Parses RESOLVE TRANSACTION; returns `None` for other statements.
-pub fn parse(mut c: Cursor<'_>) -> Option<Result<Resolve, ClauseError>> {
-    c.eat_all(&["RESOLVE", "TRANSACTION"]).then(|| {
-        let transaction = expect_some(c.string(), &c, "the name of the transaction, in quotes")?;
-        let word = expect_some(c.eat_one(&["UNDO", "KEEP"]), &c, "UNDO or KEEP")?;
-        require(c.at_end(), &c, "nothing may follow UNDO or KEEP")?;
+pub fn parse(mut cursor: Cursor<'_>) -> Option<Result<Resolve, ClauseError>> {
+    cursor.eat_all(&["RESOLVE", "TRANSACTION"]).then(|| {
+        let transaction = expect_some(
+            cursor.string(),
+            &cursor,
+            "the name of the transaction, in quotes",
+        )?;
+        let word = expect_some(cursor.eat_one(&["UNDO", "KEEP"]), &cursor, "UNDO or KEEP")?;
+        require(cursor.at_end(), &cursor, "nothing may follow UNDO or KEEP")?;
         let keep = word == "KEEP";
         Ok(Resolve { transaction, keep })
     })

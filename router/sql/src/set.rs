@@ -71,45 +71,47 @@ pub enum Set {
 }
 
 /// Parses a SET statement; returns `None` for other statements and for unrecognized syntax.
-pub fn parse(mut c: Cursor<'_>) -> Option<Set> {
-    c.expect_word("SET")?;
-    if c.is_word("PASSWORD") || c.is_word("ROLE") || c.is_word("DEFAULT") {
+pub fn parse(mut cursor: Cursor<'_>) -> Option<Set> {
+    cursor.expect_word("SET")?;
+    if cursor.is_word("PASSWORD") || cursor.is_word("ROLE") || cursor.is_word("DEFAULT") {
         return None;
     }
-    if c.is_word("STATEMENT") && !c.is_op_at(1, Op::Eq) {
-        return skip_head(&mut c).map(|()| Set::Statement(c.index));
+    if cursor.is_word("STATEMENT") && !cursor.is_op_at(1, Op::Eq) {
+        return skip_head(&mut cursor).map(|()| Set::Statement(cursor.index));
     }
     let mut out = Vec::new();
-    let whole = c;
+    let whole = cursor;
     loop {
-        if c.is_word("GLOBAL") || c.is_word("PERSIST") || c.is_word("PERSIST_ONLY") {
+        if cursor.is_word("GLOBAL") || cursor.is_word("PERSIST") || cursor.is_word("PERSIST_ONLY") {
             return Some(Set::Global(global::assignments(whole)));
         }
-        let session = c.eat_any(&["SESSION", "LOCAL"]);
-        let item = if c.is_word("TRANSACTION") {
-            transaction(&mut c, session)?
+        let session = cursor.eat_any(&["SESSION", "LOCAL"]);
+        let item = if cursor.is_word("TRANSACTION") {
+            transaction(&mut cursor, session)?
         } else {
-            match assignment(&mut c)? {
+            match assignment(&mut cursor)? {
                 Some(item) => item,
                 None => return Some(Set::Global(global::assignments(whole))),
             }
         };
         out.push(item);
-        if c.at_end() {
+        if cursor.at_end() {
             return Some(Set::Session(out));
         }
-        c.expect_op(Op::Comma)?;
+        cursor.expect_op(Op::Comma)?;
     }
 }
 
 /// Skips past the FOR that ends the prefix of SET STATEMENT. Values can contain FOR too.
-pub(crate) fn skip_head(c: &mut Cursor<'_>) -> Option<()> {
-    while !c.eat("FOR") {
-        if c.is_op(Op::LParen) {
-            c.skip_group()?;
-        } else if !c.eat_all(&["NEXT", "VALUE", "FOR"]) && !c.eat_all(&["PREVIOUS", "VALUE", "FOR"])
+pub(crate) fn skip_head(cursor: &mut Cursor<'_>) -> Option<()> {
+    while !cursor.eat("FOR") {
+        if cursor.is_op(Op::LParen) {
+            cursor.skip_group()?;
+        } else if !cursor.eat_all(&["NEXT", "VALUE", "FOR"])
+            && !cursor.eat_all(&["PREVIOUS", "VALUE", "FOR"])
         {
-            c.next()
+            cursor
+                .next()
                 .filter(|t| t.kind != TokenKind::Op(Op::Semicolon))?;
         }
     }
@@ -125,68 +127,71 @@ fn constant(target: SetTarget) -> Assignment {
     }
 }
 
-fn transaction(c: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
-    c.next();
+fn transaction(cursor: &mut Cursor<'_>, session: bool) -> Option<Assignment> {
+    cursor.next();
     let mut isolation = None;
     let mut read_only = None;
     loop {
-        if isolation.is_none() && c.eat_all(&["ISOLATION", "LEVEL"]) {
+        if isolation.is_none() && cursor.eat_all(&["ISOLATION", "LEVEL"]) {
             let level = [
                 (&["READ", "UNCOMMITTED"][..], "READ UNCOMMITTED"),
                 (&["READ", "COMMITTED"], "READ COMMITTED"),
                 (&["REPEATABLE", "READ"], "REPEATABLE READ"),
                 (&["SERIALIZABLE"], "SERIALIZABLE"),
             ];
-            isolation = Some(level.iter().find(|(w, _)| c.eat_all(w))?.1.to_string());
-        } else if read_only.is_none() && c.eat_all(&["READ", "ONLY"]) {
+            isolation = Some(level.iter().find(|(w, _)| cursor.eat_all(w))?.1.to_string());
+        } else if read_only.is_none() && cursor.eat_all(&["READ", "ONLY"]) {
             read_only = Some(true);
-        } else if read_only.is_none() && c.eat_all(&["READ", "WRITE"]) {
+        } else if read_only.is_none() && cursor.eat_all(&["READ", "WRITE"]) {
             read_only = Some(false);
         } else {
             return None;
         }
-        if c.at_end() {
+        if cursor.at_end() {
             return Some(constant(SetTarget::Transaction {
                 session,
                 isolation,
                 read_only,
             }));
         }
-        c.expect_op(Op::Comma)?;
+        cursor.expect_op(Op::Comma)?;
     }
 }
 
 /// Parses one assignment; returns `Some(None)` if it is global.
-fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
-    if c.is_word("NAMES") && !c.is_op_at(1, Op::Eq) {
-        c.next();
-        if c.eat("DEFAULT") {
+fn assignment(cursor: &mut Cursor<'_>) -> Option<Option<Assignment>> {
+    if cursor.is_word("NAMES") && !cursor.is_op_at(1, Op::Eq) {
+        cursor.next();
+        if cursor.eat("DEFAULT") {
             return Some(Some(constant(SetTarget::Names {
                 charset: None,
                 collation: None,
             })));
         }
-        let charset = Some(c.name_or_string()?.to_ascii_lowercase());
+        let charset = Some(cursor.name_or_string()?.to_ascii_lowercase());
         let mut collation = None;
-        if c.eat("COLLATE") && !c.eat("DEFAULT") {
-            collation = Some(c.name_or_string()?.to_ascii_lowercase());
+        if cursor.eat("COLLATE") && !cursor.eat("DEFAULT") {
+            collation = Some(cursor.name_or_string()?.to_ascii_lowercase());
         }
         return Some(Some(constant(SetTarget::Names { charset, collation })));
     }
-    if c.eat_all(&["CHARACTER", "SET"]) || c.eat_all(&["CHAR", "SET"]) || c.eat("CHARSET") {
-        let charset = if c.eat("DEFAULT") {
+    if cursor.eat_all(&["CHARACTER", "SET"])
+        || cursor.eat_all(&["CHAR", "SET"])
+        || cursor.eat("CHARSET")
+    {
+        let charset = if cursor.eat("DEFAULT") {
             None
         } else {
-            Some(c.name_or_string()?.to_ascii_lowercase())
+            Some(cursor.name_or_string()?.to_ascii_lowercase())
         };
         return Some(Some(constant(SetTarget::CharacterSet(charset))));
     }
-    let first = c.peek()?;
-    let is_unscoped = first.kind == TokenKind::SysVar && !c.bytes(first).contains(&b'.');
-    let Some(target) = target(c)? else {
+    let first = cursor.peek()?;
+    let is_unscoped = first.kind == TokenKind::SysVar && !cursor.bytes(first).contains(&b'.');
+    let Some(target) = target(cursor)? else {
         return Some(None);
     };
-    let (value, kind) = value(c)?;
+    let (value, kind) = value(cursor)?;
     Some(Some(Assignment {
         target,
         value,
@@ -196,33 +201,33 @@ fn assignment(c: &mut Cursor<'_>) -> Option<Option<Assignment>> {
 }
 
 /// Parses `= value`, up to the next assignment.
-fn value(c: &mut Cursor<'_>) -> Option<(Range<usize>, SetValueKind)> {
-    if !c.eat_op(Op::Eq) && !c.eat_op(Op::Assign) {
+fn value(cursor: &mut Cursor<'_>) -> Option<(Range<usize>, SetValueKind)> {
+    if !cursor.eat_op(Op::Eq) && !cursor.eat_op(Op::Assign) {
         return None;
     }
-    let start = c.position();
-    let first = c.index;
-    c.skip_item();
-    let value = start..c.end_of_last();
-    if c.index == first {
+    let start = cursor.position();
+    let first = cursor.index;
+    cursor.skip_item();
+    let value = start..cursor.end_of_last();
+    if cursor.index == first {
         return None;
     }
-    Some((value, value_kind(c, first)))
+    Some((value, value_kind(cursor, first)))
 }
 
 /// Parses the assigned variable; returns `Some(None)` if it is global.
-fn target(c: &mut Cursor<'_>) -> Option<Option<SetTarget>> {
-    let t = c.peek()?;
+fn target(cursor: &mut Cursor<'_>) -> Option<Option<SetTarget>> {
+    let t = cursor.peek()?;
     match t.kind {
         TokenKind::UserVar => {
-            c.next();
+            cursor.next();
             Some(Some(SetTarget::UserVariable(user_variable_name(
-                c.bytes(t),
+                cursor.bytes(t),
             )?)))
         }
         TokenKind::SysVar => {
-            c.next();
-            let full = std::str::from_utf8(c.bytes(t)).ok()?[2..].to_ascii_lowercase();
+            cursor.next();
+            let full = std::str::from_utf8(cursor.bytes(t)).ok()?[2..].to_ascii_lowercase();
             let full = full.trim_matches('`').to_string();
             Some(match full.split_once('.') {
                 Some(("session" | "local", name)) => Some(SetTarget::Session(name.to_string())),
@@ -230,7 +235,9 @@ fn target(c: &mut Cursor<'_>) -> Option<Option<SetTarget>> {
                 None => Some(SetTarget::Session(full)),
             })
         }
-        _ => Some(Some(SetTarget::Session(c.name()?.to_ascii_lowercase()))),
+        _ => Some(Some(SetTarget::Session(
+            cursor.name()?.to_ascii_lowercase(),
+        ))),
     }
 }
 
@@ -250,9 +257,9 @@ const BARE_FUNCTIONS: [&str; 12] = [
     "UTC_TIMESTAMP",
 ];
 
-fn value_kind(c: &Cursor<'_>, first: usize) -> SetValueKind {
-    let mut at = c.at(first);
-    let count = c.index - first;
+fn value_kind(cursor: &Cursor<'_>, first: usize) -> SetValueKind {
+    let mut at = cursor.at(first);
+    let count = cursor.index - first;
     let signed = at.is_op(Op::Minus) || at.is_op(Op::Plus);
     if signed {
         at.next();
@@ -267,7 +274,9 @@ fn value_kind(c: &Cursor<'_>, first: usize) -> SetValueKind {
         return SetValueKind::Expression;
     }
     match t.kind {
-        TokenKind::Word if c.bytes(t).eq_ignore_ascii_case(b"DEFAULT") => SetValueKind::Default,
+        TokenKind::Word if cursor.bytes(t).eq_ignore_ascii_case(b"DEFAULT") => {
+            SetValueKind::Default
+        }
         TokenKind::Word if at.is_any(&BARE_FUNCTIONS) => SetValueKind::Expression,
         TokenKind::Word => SetValueKind::Constant,
         _ if t.is_literal() => SetValueKind::Constant,

@@ -191,52 +191,56 @@ pub(crate) fn require(
 }
 
 /// Parses the rule after SHARD BY, up to the end of the statement.
-pub fn parse_rule(c: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
-    let by = if c.eat("HASH") {
-        let columns = columns(c)?;
+pub fn parse_rule(cursor: &mut Cursor<'_>) -> Result<Rule, ClauseError> {
+    let by = if cursor.eat("HASH") {
+        let columns = columns(cursor)?;
         let mut shards = Vec::new();
-        if c.eat("ON") {
-            shards = expect_some(c.name_list(), c, "a list of shards: ON (s1, s2)")?;
+        if cursor.eat("ON") {
+            shards = expect_some(cursor.name_list(), cursor, "a list of shards: ON (s1, s2)")?;
         }
         ShardBy::Hash { columns, shards }
-    } else if c.eat("RANGE") {
+    } else if cursor.eat("RANGE") {
         ShardBy::Range {
-            columns: columns(c)?,
-            parts: parts(c, range_part)?,
+            columns: columns(cursor)?,
+            parts: parts(cursor, range_part)?,
         }
-    } else if c.eat("LIST") {
+    } else if cursor.eat("LIST") {
         ShardBy::List {
-            columns: columns(c)?,
-            parts: parts(c, list_part)?,
+            columns: columns(cursor)?,
+            parts: parts(cursor, list_part)?,
         }
-    } else if c.eat("REFERENCE") {
+    } else if cursor.eat("REFERENCE") {
         ShardBy::Reference
-    } else if c.eat("SINGLE") {
-        let shard = c.eat("ON").then(|| shard_name(c)).transpose()?;
+    } else if cursor.eat("SINGLE") {
+        let shard = cursor.eat("ON").then(|| shard_name(cursor)).transpose()?;
         ShardBy::Single { shard }
     } else {
         let expected = "SHARD BY must be followed by HASH, RANGE, LIST, REFERENCE or SINGLE";
-        return Err(c.error(expected));
+        return Err(cursor.error(expected));
     };
     let mut with = None;
     let has_key = !matches!(by, ShardBy::Reference | ShardBy::Single { .. });
-    if has_key && c.eat("WITH") {
-        let name = c.object_name();
+    if has_key && cursor.eat("WITH") {
+        let name = cursor.object_name();
         with = Some(expect_some(
             name,
-            c,
+            cursor,
             "WITH must be followed by the table whose table group to join",
         )?);
     }
-    let options = RuleOptions::parse(c)?;
-    require(c.at_end(), c, "nothing may follow the SHARD BY clause")?;
+    let options = RuleOptions::parse(cursor)?;
+    require(
+        cursor.at_end(),
+        cursor,
+        "nothing may follow the SHARD BY clause",
+    )?;
     Ok(Rule { by, with, options })
 }
 
-fn columns(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
+fn columns(cursor: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
     expect_some(
-        c.name_list(),
-        c,
+        cursor.name_list(),
+        cursor,
         "the sharding key: column names in parentheses, for example (user_id); expressions are not supported",
     )
 }
@@ -246,22 +250,22 @@ fn shard_name(c: &mut Cursor<'_>) -> Result<String, ClauseError> {
 }
 
 fn parts<T>(
-    c: &mut Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     one: fn(&mut Cursor<'_>, String) -> Result<T, ClauseError>,
 ) -> Result<Vec<T>, ClauseError> {
     let expected = "partitions in parentheses: (PARTITION name VALUES ... ON shard, ...)";
-    require(c.eat_op(Op::LParen), c, expected)?;
+    require(cursor.eat_op(Op::LParen), cursor, expected)?;
     let mut out = Vec::new();
     loop {
-        require(c.eat("PARTITION"), c, "PARTITION")?;
-        let name = expect_some(c.spelling(), c, "the partition's name")?;
-        out.push(one(c, name)?);
-        if c.eat_op(Op::RParen) {
+        require(cursor.eat("PARTITION"), cursor, "PARTITION")?;
+        let name = expect_some(cursor.spelling(), cursor, "the partition's name")?;
+        out.push(one(cursor, name)?);
+        if cursor.eat_op(Op::RParen) {
             return Ok(out);
         }
         require(
-            c.eat_op(Op::Comma),
-            c,
+            cursor.eat_op(Op::Comma),
+            cursor,
             "a comma or the closing parenthesis of the partitions",
         )?;
     }
@@ -278,91 +282,91 @@ fn range_part(c: &mut Cursor<'_>, name: String) -> Result<RangePart, ClauseError
     Ok(RangePart { name, upper, shard })
 }
 
-fn range_bound(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
+fn range_bound(cursor: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
     require(
-        c.eat_all(&["VALUES", "LESS", "THAN"]),
-        c,
+        cursor.eat_all(&["VALUES", "LESS", "THAN"]),
+        cursor,
         "VALUES LESS THAN (bound)",
     )?;
-    if c.eat("MAXVALUE") {
+    if cursor.eat("MAXVALUE") {
         Ok(vec![RuleValue::MaxValue])
     } else {
-        tuple(c)
+        tuple(cursor)
     }
 }
 
-fn list_part(c: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> {
+fn list_part(cursor: &mut Cursor<'_>, name: String) -> Result<ListPart, ClauseError> {
     Ok(ListPart {
         name,
-        values: list_values(c)?,
-        shard: on_shard(c)?,
+        values: list_values(cursor)?,
+        shard: on_shard(cursor)?,
     })
 }
 
 /// Parses VALUES IN (values), or DEFAULT, for which it returns `None`.
-fn list_values(c: &mut Cursor<'_>) -> Result<Option<Vec<Vec<RuleValue>>>, ClauseError> {
-    if c.eat("DEFAULT") {
+fn list_values(cursor: &mut Cursor<'_>) -> Result<Option<Vec<Vec<RuleValue>>>, ClauseError> {
+    if cursor.eat("DEFAULT") {
         return Ok(None);
     }
     require(
-        c.eat_all(&["VALUES", "IN"]),
-        c,
+        cursor.eat_all(&["VALUES", "IN"]),
+        cursor,
         "VALUES IN (values), or DEFAULT",
     )?;
     let mut values = Vec::new();
-    require(c.is_op(Op::LParen), c, "values in parentheses")?;
-    let tuples = c.is_op_at(1, Op::LParen);
+    require(cursor.is_op(Op::LParen), cursor, "values in parentheses")?;
+    let tuples = cursor.is_op_at(1, Op::LParen);
     if tuples {
-        c.next();
+        cursor.next();
         loop {
-            values.push(tuple(c)?);
-            if c.eat_op(Op::RParen) {
+            values.push(tuple(cursor)?);
+            if cursor.eat_op(Op::RParen) {
                 break;
             }
-            require(c.eat_op(Op::Comma), c, "a comma between tuples")?;
+            require(cursor.eat_op(Op::Comma), cursor, "a comma between tuples")?;
         }
     } else {
-        values = tuple(c)?.into_iter().map(|v| vec![v]).collect();
+        values = tuple(cursor)?.into_iter().map(|v| vec![v]).collect();
     }
     Ok(Some(values))
 }
 
-fn tuple(c: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
-    require(c.eat_op(Op::LParen), c, "values in parentheses")?;
+fn tuple(cursor: &mut Cursor<'_>) -> Result<Vec<RuleValue>, ClauseError> {
+    require(cursor.eat_op(Op::LParen), cursor, "values in parentheses")?;
     let mut out = Vec::new();
     loop {
         out.push(expect_some(
-            value(c),
-            c,
+            value(cursor),
+            cursor,
             "a number, a string, NULL or MAXVALUE",
         )?);
-        if c.eat_op(Op::RParen) {
+        if cursor.eat_op(Op::RParen) {
             return Ok(out);
         }
         require(
-            c.eat_op(Op::Comma),
-            c,
+            cursor.eat_op(Op::Comma),
+            cursor,
             "a comma or the closing parenthesis of the values",
         )?;
     }
 }
 
-fn value(c: &mut Cursor<'_>) -> Option<RuleValue> {
-    if c.eat("NULL") {
+fn value(cursor: &mut Cursor<'_>) -> Option<RuleValue> {
+    if cursor.eat("NULL") {
         return Some(RuleValue::Null);
     }
-    if c.eat("MAXVALUE") {
+    if cursor.eat("MAXVALUE") {
         return Some(RuleValue::MaxValue);
     }
-    if let Some(s) = c.string() {
+    if let Some(s) = cursor.string() {
         return Some(RuleValue::Text(s));
     }
-    let minus = c.eat_op(Op::Minus);
-    let t = c
+    let minus = cursor.eat_op(Op::Minus);
+    let t = cursor
         .peek()
         .filter(|t| matches!(t.kind, TokenKind::Int | TokenKind::Decimal))?;
-    c.next();
-    let digits = std::str::from_utf8(c.bytes(t)).ok()?;
+    cursor.next();
+    let digits = std::str::from_utf8(cursor.bytes(t)).ok()?;
     Some(RuleValue::Number(format!(
         "{}{digits}",
         if minus { "-" } else { "" }
@@ -370,72 +374,84 @@ fn value(c: &mut Cursor<'_>) -> Option<RuleValue> {
 }
 
 /// Parses ALTER TABLE table RESHARD BY rule.
-fn reshard(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
-    let table = c.eat_all(&["ALTER", "TABLE"]).then(|| c.object_name())??;
-    c.expect_word("RESHARD")?;
+fn reshard(mut cursor: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
+    let table = cursor
+        .eat_all(&["ALTER", "TABLE"])
+        .then(|| cursor.object_name())??;
+    cursor.expect_word("RESHARD")?;
     Some((|| {
         require(
-            c.eat("BY"),
-            &c,
+            cursor.eat("BY"),
+            &cursor,
             "RESHARD must be followed by BY and a sharding rule, as in RESHARD BY HASH (id)",
         )?;
         Ok(RuleStatement::Reshard {
             table,
-            rule: parse_rule(&mut c)?,
+            rule: parse_rule(&mut cursor)?,
         })
     })())
 }
 
 /// Parses the rest of CREATE or DROP SHARDING RULE FOR DATABASE.
-fn database_rule(mut c: Cursor<'_>, create: bool) -> Result<RuleStatement, ClauseError> {
-    let database = expect_some(c.name(), &c, "the database")?;
+fn database_rule(mut cursor: Cursor<'_>, create: bool) -> Result<RuleStatement, ClauseError> {
+    let database = expect_some(cursor.name(), &cursor, "the database")?;
     if !create {
-        return expect_end(c, RuleStatement::DropForDatabase { database });
+        return expect_end(cursor, RuleStatement::DropForDatabase { database });
     }
-    require(c.eat_all(&["FOREIGN", "KEYS"]), &c, "FOREIGN KEYS")?;
-    let mode = ForeignKeyMode::parse(&mut c, ForeignKeyMode::ColocatedOrNotEnforced);
+    require(
+        cursor.eat_all(&["FOREIGN", "KEYS"]),
+        &cursor,
+        "FOREIGN KEYS",
+    )?;
+    let mode = ForeignKeyMode::parse(&mut cursor, ForeignKeyMode::ColocatedOrNotEnforced);
     let expected = "COLOCATED, NOT ENFORCED, or COLOCATED OR NOT ENFORCED";
-    let mode = expect_some(mode, &c, expected)?;
-    expect_end(c, RuleStatement::CreateForDatabase { database, mode })
+    let mode = expect_some(mode, &cursor, expected)?;
+    expect_end(cursor, RuleStatement::CreateForDatabase { database, mode })
 }
 
 /// Parses CREATE or DROP SHARDING RULE, ALTER TABLE ... RESHARD and CANCEL DDL JOB; returns `None` for other
 /// statements.
-pub(crate) fn parse_statement(mut c: Cursor<'_>) -> Option<Result<RuleStatement, ClauseError>> {
-    if c.eat_all(&["CANCEL", "DDL", "JOB"]) {
-        let token = c.peek().filter(|t| t.kind == TokenKind::Int);
-        let id = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
-        let id = expect_some(id, &c, "the id of a DDL job (SHOW DDL JOBS lists them)");
-        c.next();
-        return Some(id.and_then(|id| expect_end(c, RuleStatement::CancelJob { id })));
+pub(crate) fn parse_statement(
+    mut cursor: Cursor<'_>,
+) -> Option<Result<RuleStatement, ClauseError>> {
+    if cursor.eat_all(&["CANCEL", "DDL", "JOB"]) {
+        let token = cursor.peek().filter(|t| t.kind == TokenKind::Int);
+        let id = token.and_then(|t| std::str::from_utf8(cursor.bytes(t)).ok()?.parse().ok());
+        let id = expect_some(
+            id,
+            &cursor,
+            "the id of a DDL job (SHOW DDL JOBS lists them)",
+        );
+        cursor.next();
+        return Some(id.and_then(|id| expect_end(cursor, RuleStatement::CancelJob { id })));
     }
-    if c.is_word("ALTER") {
-        return reshard(c);
+    if cursor.is_word("ALTER") {
+        return reshard(cursor);
     }
-    let create = c.eat_all(&["CREATE", "SHARDING", "RULE"]);
-    if !create && !c.eat_all(&["DROP", "SHARDING", "RULE"]) {
+    let create = cursor.eat_all(&["CREATE", "SHARDING", "RULE"]);
+    if !create && !cursor.eat_all(&["DROP", "SHARDING", "RULE"]) {
         return None;
     }
     Some((|| {
-        require(c.eat("FOR"), &c, "FOR and the table")?;
-        if c.eat("DATABASE") {
-            return database_rule(c, create);
+        require(cursor.eat("FOR"), &cursor, "FOR and the table")?;
+        if cursor.eat("DATABASE") {
+            return database_rule(cursor, create);
         }
-        let table = expect_some(c.object_name(), &c, "the table")?;
+        let table = expect_some(cursor.object_name(), &cursor, "the table")?;
         if !create {
-            require(c.at_end(), &c, "nothing may follow the table")?;
+            require(cursor.at_end(), &cursor, "nothing may follow the table")?;
             return Ok(RuleStatement::Drop { table });
         }
         let mut keys = Vec::new();
-        while let Some(key) = ForeignKeyOption::parse(&mut c)? {
+        while let Some(key) = ForeignKeyOption::parse(&mut cursor)? {
             keys.push(key);
         }
         if !keys.is_empty() {
-            return expect_end(c, RuleStatement::DeclareForeignKeys { table, keys });
+            return expect_end(cursor, RuleStatement::DeclareForeignKeys { table, keys });
         }
         Ok(RuleStatement::Create {
             table,
-            rule: parse_rule(&mut c)?,
+            rule: parse_rule(&mut cursor)?,
         })
     })())
 }

@@ -118,17 +118,18 @@ pub enum Diagnostics {
 }
 
 /// Parses SHOW, or DESC or DESCRIBE of a table; returns `None` for other statements.
-pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
-    let mut at = c;
+pub fn parse(cursor: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
+    let mut at = cursor;
     if at.eat("SHOW")
         && let Some(show) = local(&mut at)
     {
         return Some(show.and_then(|show| expect_end(at, Show::Local(show))));
     }
-    let mut at = c;
+    let mut at = cursor;
     let show = forwarded(&mut at)?;
     // Listings of the `shardwright` database reach no server, so trailing tokens are rejected here.
-    let is_listing = c.is_word("SHOW") && matches!(show, Show::Table { .. } | Show::Database(_));
+    let is_listing =
+        cursor.is_word("SHOW") && matches!(show, Show::Table { .. } | Show::Database(_));
     Some(
         if is_listing && !at.is_word("LIKE") && !at.is_word("WHERE") {
             expect_end(at, show)
@@ -139,64 +140,66 @@ pub fn parse(c: Cursor<'_>) -> Option<Result<Show, ClauseError>> {
 }
 
 /// Parses the SHOW statements that the proxy serves itself and that take no condition.
-fn local(c: &mut Cursor<'_>) -> Option<Result<LocalShow, ClauseError>> {
-    let full = c.eat_all(&["FULL", "PROCESSLIST"]);
-    if full || c.eat("PROCESSLIST") {
+fn local(cursor: &mut Cursor<'_>) -> Option<Result<LocalShow, ClauseError>> {
+    let full = cursor.eat_all(&["FULL", "PROCESSLIST"]);
+    if full || cursor.eat("PROCESSLIST") {
         return Some(Ok(LocalShow::ProcessList { full }));
     }
-    if c.eat_all(&["GLOBAL", "INDEXES"]) {
-        if !c.eat_any(&["FROM", "IN"]) {
+    if cursor.eat_all(&["GLOBAL", "INDEXES"]) {
+        if !cursor.eat_any(&["FROM", "IN"]) {
             return Some(Ok(LocalShow::GlobalIndexes(None)));
         }
-        let show = c.name().map(|name| LocalShow::GlobalIndexes(Some(name)));
-        return Some(expect_some(show, c, "a database name"));
+        let show = cursor
+            .name()
+            .map(|name| LocalShow::GlobalIndexes(Some(name)));
+        return Some(expect_some(show, cursor, "a database name"));
     }
-    if c.eat("GRANTS") {
-        return Some(grants(c));
+    if cursor.eat("GRANTS") {
+        return Some(grants(cursor));
     }
-    match diagnostics(c) {
+    match diagnostics(cursor) {
         Some(kind) => Some(kind.map(LocalShow::Diagnostics)),
-        None => shardwright_show(c).map(Ok),
+        None => shardwright_show(cursor).map(Ok),
     }
 }
 
-fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
-    if c.eat_any(&["DESC", "DESCRIBE", "EXPLAIN"]) {
-        let table = c.object_name()?;
+fn forwarded(cursor: &mut Cursor<'_>) -> Option<Show> {
+    if cursor.eat_any(&["DESC", "DESCRIBE", "EXPLAIN"]) {
+        let table = cursor.object_name()?;
         // DESC table [column]; anything longer is an EXPLAIN of a statement.
-        return (c.at_end() || c.rest().len() == 1).then_some(Show::Table { table });
+        return (cursor.at_end() || cursor.rest().len() == 1).then_some(Show::Table { table });
     }
-    c.expect_word("SHOW")?;
-    let empty = empty_listing(*c).map(LocalShow::Empty);
-    if let Some(show) = from_shard(*c).or(empty).or(status(*c)) {
+    cursor.expect_word("SHOW")?;
+    let empty = empty_listing(*cursor).map(LocalShow::Empty);
+    if let Some(show) = from_shard(*cursor).or(empty).or(status(*cursor)) {
         return Some(Show::Local(show));
     }
-    c.eat("FULL");
-    c.eat_one(&["EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]);
-    c.eat("FULL");
-    if c.eat_any(&["COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS"]) {
-        c.eat_one(&["FROM", "IN"])?;
-        let mut table = c.object_name()?;
-        if c.eat_any(&["FROM", "IN"]) {
-            table.database = Some(c.name()?);
+    cursor.eat("FULL");
+    cursor.eat_one(&["EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]);
+    cursor.eat("FULL");
+    if cursor.eat_any(&["COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS"]) {
+        cursor.eat_one(&["FROM", "IN"])?;
+        let mut table = cursor.object_name()?;
+        if cursor.eat_any(&["FROM", "IN"]) {
+            table.database = Some(cursor.name()?);
         }
         return Some(Show::Table { table });
     }
-    if c.eat_any(&["DATABASES", "SCHEMAS"]) {
+    if cursor.eat_any(&["DATABASES", "SCHEMAS"]) {
         return Some(Show::Databases);
     }
-    if c.eat("CREATE") {
-        return create(c);
+    if cursor.eat("CREATE") {
+        return create(cursor);
     }
-    let tables = c.eat("TABLES");
+    let tables = cursor.eat("TABLES");
     if tables
-        || c.eat_all(&["TABLE", "STATUS"])
-        || c.eat("TRIGGERS")
-        || c.eat_all(&["OPEN", "TABLES"])
+        || cursor.eat_all(&["TABLE", "STATUS"])
+        || cursor.eat("TRIGGERS")
+        || cursor.eat_all(&["OPEN", "TABLES"])
     {
-        let has_database = c.eat_any(&["FROM", "IN"]);
+        let has_database = cursor.eat_any(&["FROM", "IN"]);
         return Some(Show::Database(if has_database {
-            Some(c.name()?)
+            Some(cursor.name()?)
         } else {
             None
         }));
@@ -205,18 +208,18 @@ fn forwarded(c: &mut Cursor<'_>) -> Option<Show> {
         "MASTER", "SLAVE", "REPLICA", "BINARY", "BINLOG", "RELAYLOG", "EXPLAIN", "ANALYZE",
         "PROFILES",
     ];
-    if let Some(what) = c.eat_one(&SERVER_STATE) {
+    if let Some(what) = cursor.eat_one(&SERVER_STATE) {
         return Some(Show::ServerState(what));
     }
-    if c.is_word("ENGINE") {
+    if cursor.is_word("ENGINE") {
         return Some(Show::ServerState("ENGINE"));
     }
     Some(Show::AnyShard)
 }
 
-fn empty_listing(c: Cursor<'_>) -> Option<EmptyListing> {
+fn empty_listing(cursor: Cursor<'_>) -> Option<EmptyListing> {
     use EmptyListing::*;
-    if c.is_word("PROFILE") {
+    if cursor.is_word("PROFILE") {
         return Some(Profile);
     }
     let all: [(&[&str], EmptyListing); 13] = [
@@ -235,7 +238,7 @@ fn empty_listing(c: Cursor<'_>) -> Option<EmptyListing> {
         (&["PROFILES"], Profiles),
     ];
     all.into_iter().find_map(|(words, listing)| {
-        let mut at = c;
+        let mut at = cursor;
         (at.eat_all(words) && at.at_end()).then_some(listing)
     })
 }
@@ -253,9 +256,9 @@ const FROM_SHARD: [&str; 9] = [
     "GLOBAL VARIABLES",
 ];
 
-fn from_shard(c: Cursor<'_>) -> Option<LocalShow> {
+fn from_shard(cursor: Cursor<'_>) -> Option<LocalShow> {
     FROM_SHARD.into_iter().find_map(|what| {
-        let mut at = c;
+        let mut at = cursor;
         let words: Vec<&str> = what.split(' ').collect();
         let has_shard = at.eat_all(&words) && at.eat_all(&["FROM", "SHARD"]);
         let shard = has_shard.then(|| at.name_or_string())??;
@@ -263,49 +266,54 @@ fn from_shard(c: Cursor<'_>) -> Option<LocalShow> {
     })
 }
 
-fn status(mut c: Cursor<'_>) -> Option<LocalShow> {
-    let scope = c.eat_one(&["GLOBAL", "SESSION", "LOCAL"]);
-    c.eat("STATUS").then_some(LocalShow::Status {
+fn status(mut cursor: Cursor<'_>) -> Option<LocalShow> {
+    let scope = cursor.eat_one(&["GLOBAL", "SESSION", "LOCAL"]);
+    cursor.eat("STATUS").then_some(LocalShow::Status {
         global: scope == Some("GLOBAL"),
-        condition: c.index,
+        condition: cursor.index,
     })
 }
 
-fn diagnostics(c: &mut Cursor<'_>) -> Option<Result<Diagnostics, ClauseError>> {
-    if c.eat("COUNT") {
-        let has_star = c.eat_op(Op::LParen) && c.eat_op(Op::Star) && c.eat_op(Op::RParen);
-        let kind = match c.eat_one(&["WARNINGS", "ERRORS"]).filter(|_| has_star) {
+fn diagnostics(cursor: &mut Cursor<'_>) -> Option<Result<Diagnostics, ClauseError>> {
+    if cursor.eat("COUNT") {
+        let has_star =
+            cursor.eat_op(Op::LParen) && cursor.eat_op(Op::Star) && cursor.eat_op(Op::RParen);
+        let kind = match cursor.eat_one(&["WARNINGS", "ERRORS"]).filter(|_| has_star) {
             Some("ERRORS") => Some(Diagnostics::ErrorCount),
             word => word.map(|_| Diagnostics::WarningCount),
         };
-        return Some(expect_some(kind, c, "COUNT(*) WARNINGS or COUNT(*) ERRORS"));
+        return Some(expect_some(
+            kind,
+            cursor,
+            "COUNT(*) WARNINGS or COUNT(*) ERRORS",
+        ));
     }
-    let kind = match c.eat_one(&["WARNINGS", "ERRORS"])? {
+    let kind = match cursor.eat_one(&["WARNINGS", "ERRORS"])? {
         "ERRORS" => Diagnostics::Errors,
         _ => Diagnostics::Warnings,
     };
-    Some(limit(c).map(|()| kind))
+    Some(limit(cursor).map(|()| kind))
 }
 
 /// Consumes an optional LIMIT clause.
-fn limit(c: &mut Cursor<'_>) -> Result<(), ClauseError> {
+fn limit(cursor: &mut Cursor<'_>) -> Result<(), ClauseError> {
     let integer = |c: &mut Cursor<'_>| {
         let at = *c;
         let is_integer = c.next().is_some_and(|t| t.kind == TokenKind::Int);
         require(is_integer, &at, "an integer")
     };
-    if c.eat("LIMIT") {
-        integer(c)?;
-        if c.eat_op(Op::Comma) || c.eat("OFFSET") {
-            integer(c)?;
+    if cursor.eat("LIMIT") {
+        integer(cursor)?;
+        if cursor.eat_op(Op::Comma) || cursor.eat("OFFSET") {
+            integer(cursor)?;
         }
     }
     Ok(())
 }
 
-fn shardwright_show(c: &mut Cursor<'_>) -> Option<LocalShow> {
-    if c.eat_all(&["TRANSACTION", "STATUS"]) {
-        return Some(LocalShow::TransactionStatus(c.name_or_string()?));
+fn shardwright_show(cursor: &mut Cursor<'_>) -> Option<LocalShow> {
+    if cursor.eat_all(&["TRANSACTION", "STATUS"]) {
+        return Some(LocalShow::TransactionStatus(cursor.name_or_string()?));
     }
     let all: [(&[&str], LocalShow); 9] = [
         (&["GLOBAL", "TRANSACTIONS"], LocalShow::GlobalTransactions),
@@ -319,51 +327,51 @@ fn shardwright_show(c: &mut Cursor<'_>) -> Option<LocalShow> {
         (&["UNSUPPORTED"], LocalShow::Unsupported),
     ];
     all.into_iter()
-        .find(|(words, _)| c.eat_all(words))
+        .find(|(words, _)| cursor.eat_all(words))
         .map(|(_, show)| show)
 }
 
 /// Parses the optional FOR and USING clauses of SHOW GRANTS.
-fn grants(c: &mut Cursor<'_>) -> Result<LocalShow, ClauseError> {
+fn grants(cursor: &mut Cursor<'_>) -> Result<LocalShow, ClauseError> {
     let mut of = Ok(NamedUser::default());
     let mut using = Ok(Vec::new());
-    if c.eat_all(&["FOR", "CURRENT_ROLE"]) {
-        c.eat_empty_parentheses();
-    } else if c.eat("FOR") {
-        of = named_user(c);
+    if cursor.eat_all(&["FOR", "CURRENT_ROLE"]) {
+        cursor.eat_empty_parentheses();
+    } else if cursor.eat("FOR") {
+        of = named_user(cursor);
     }
-    if c.eat("USING") {
-        using = role_list(c);
+    if cursor.eat("USING") {
+        using = role_list(cursor);
     }
     let show = of
         .ok()
         .zip(using.ok())
         .map(|(of, using)| LocalShow::Grants { of, using });
-    expect_some(show, c, "a user name")
+    expect_some(show, cursor, "a user name")
 }
 
-fn create(c: &mut Cursor<'_>) -> Option<Show> {
-    if c.eat("TABLE") || c.eat("VIEW") {
+fn create(cursor: &mut Cursor<'_>) -> Option<Show> {
+    if cursor.eat("TABLE") || cursor.eat("VIEW") {
         return Some(Show::Table {
-            table: c.object_name()?,
+            table: cursor.object_name()?,
         });
     }
-    if c.eat_any(&["DATABASE", "SCHEMA"]) {
-        c.eat_all(&["IF", "NOT", "EXISTS"]);
-        return Some(Show::Database(Some(c.name()?)));
+    if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+        cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+        return Some(Show::Database(Some(cursor.name()?)));
     }
-    if c.eat_any(&["PROCEDURE", "FUNCTION", "PACKAGE"]) {
-        c.eat("BODY");
-        return Some(Show::Routine(c.object_name()?.database));
+    if cursor.eat_any(&["PROCEDURE", "FUNCTION", "PACKAGE"]) {
+        cursor.eat("BODY");
+        return Some(Show::Routine(cursor.object_name()?.database));
     }
-    if c.eat("USER") {
-        let named = (!c.at_end()).then(|| named_user(c).ok());
+    if cursor.eat("USER") {
+        let named = (!cursor.at_end()).then(|| named_user(cursor).ok());
         return named
             .unwrap_or(Some(NamedUser::default()))
             .map(|user| Show::Local(LocalShow::CreateUser(user)));
     }
-    if c.eat_any(&["TRIGGER", "EVENT", "SEQUENCE"]) {
-        return Some(Show::Database(c.object_name()?.database));
+    if cursor.eat_any(&["TRIGGER", "EVENT", "SEQUENCE"]) {
+        return Some(Show::Database(cursor.object_name()?.database));
     }
     Some(Show::AnyShard)
 }

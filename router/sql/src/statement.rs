@@ -175,38 +175,38 @@ pub fn has_no_condition(text: &[u8], tokens: &[Token]) -> bool {
 }
 
 /// True for a FLUSH that takes no locks, and that the cluster can skip.
-fn is_harmless_flush(mut c: Cursor<'_>) -> bool {
-    if !c.eat("FLUSH") {
+fn is_harmless_flush(mut cursor: Cursor<'_>) -> bool {
+    if !cursor.eat("FLUSH") {
         return false;
     }
-    c.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
-    if c.eat_any(&["TABLES", "TABLE"]) {
-        return c.at_end() || c.list(Cursor::object_name).is_some() && c.at_end();
+    cursor.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
+    if cursor.eat_any(&["TABLES", "TABLE"]) {
+        return cursor.at_end() || cursor.list(Cursor::object_name).is_some() && cursor.at_end();
     }
-    if c.eat_all(&["BINARY", "LOGS"]) {
-        return c.at_end();
+    if cursor.eat_all(&["BINARY", "LOGS"]) {
+        return cursor.at_end();
     }
     let kinds = ["PRIVILEGES", "STATUS", "HOSTS", "USER_RESOURCES"];
-    while c.eat_any(&kinds) || c.eat_all(&["QUERY", "CACHE"]) {
-        if !c.eat_op(Op::Comma) {
-            return c.at_end();
+    while cursor.eat_any(&kinds) || cursor.eat_all(&["QUERY", "CACHE"]) {
+        if !cursor.eat_op(Op::Comma) {
+            return cursor.at_end();
         }
     }
     false
 }
 
 /// Classifies a statement that starts with WITH by the top-level verb after its CTEs.
-fn classify_with(mut c: Cursor<'_>) -> Statement {
-    c.skip_until(|c| c.is_any(&["UPDATE", "DELETE", "SELECT", "VALUES", "TABLE"]));
-    match c.eat_one(&["UPDATE", "DELETE"]) {
+fn classify_with(mut cursor: Cursor<'_>) -> Statement {
+    cursor.skip_until(|c| c.is_any(&["UPDATE", "DELETE", "SELECT", "VALUES", "TABLE"]));
+    match cursor.eat_one(&["UPDATE", "DELETE"]) {
         Some("UPDATE") => Statement::Update,
         Some(_) => Statement::Delete,
         None => Statement::Query,
     }
 }
 
-fn less_common(c: Cursor<'_>) -> Option<Statement> {
-    let mut at = c;
+fn less_common(cursor: Cursor<'_>) -> Option<Statement> {
+    let mut at = cursor;
     if at.eat("USE") {
         let Some(name) = at.name() else {
             return Some(Statement::Other);
@@ -222,7 +222,7 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         if shard.eat("SHARD") {
             return Some(Statement::ExplainShard(shard.index));
         }
-        if let Some(Ok(show)) = crate::show::parse(c) {
+        if let Some(Ok(show)) = crate::show::parse(cursor) {
             return Some(Statement::Show(show));
         }
         let statement = explained(at);
@@ -237,11 +237,11 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
         return Some(Statement::Explain(explained(at)));
     }
     if at.is_word("SHOW") {
-        let show =
-            crate::show::parse(c).map(|s| s.map_or_else(Statement::BadClause, Statement::Show));
+        let show = crate::show::parse(cursor)
+            .map(|s| s.map_or_else(Statement::BadClause, Statement::Show));
         return Some(show.unwrap_or(Statement::Other));
     }
-    if let Some(dynamic) = dynamic_sql(c) {
+    if let Some(dynamic) = dynamic_sql(cursor) {
         return Some(dynamic.unwrap_or_else(Statement::BadClause));
     }
     if at.eat_all(&["START", "TRANSACTION"]) {
@@ -268,43 +268,47 @@ fn less_common(c: Cursor<'_>) -> Option<Statement> {
 }
 
 /// Parses PREPARE, EXECUTE and DEALLOCATE PREPARE; `None` for other statements.
-fn dynamic_sql(mut c: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
-    if c.eat("PREPARE") {
+fn dynamic_sql(mut cursor: Cursor<'_>) -> Option<Result<Statement, ClauseError>> {
+    if cursor.eat("PREPARE") {
         let head = require(
-            c.name().is_some() && c.eat("FROM"),
-            &c,
+            cursor.name().is_some() && cursor.eat("FROM"),
+            &cursor,
             "PREPARE name FROM text",
         );
-        let text = c.string().filter(|_| c.at_end());
+        let text = cursor.string().filter(|_| cursor.at_end());
         return Some(head.map(|()| Statement::SqlPrepare(text)));
     }
-    if c.eat_all(&["EXECUTE", "IMMEDIATE"]) {
-        let text = c.string().filter(|_| c.at_end() || c.is_word("USING"));
+    if cursor.eat_all(&["EXECUTE", "IMMEDIATE"]) {
+        let text = cursor
+            .string()
+            .filter(|_| cursor.at_end() || cursor.is_word("USING"));
         return Some(Ok(Statement::ExecuteImmediate(text)));
     }
-    if c.eat("DEALLOCATE") || c.is_word_at(1, "PREPARE") && c.eat("DROP") {
+    if cursor.eat("DEALLOCATE") || cursor.is_word_at(1, "PREPARE") && cursor.eat("DROP") {
         let head = require(
-            c.eat("PREPARE") && c.name().is_some(),
-            &c,
+            cursor.eat("PREPARE") && cursor.name().is_some(),
+            &cursor,
             "DEALLOCATE PREPARE name",
         );
-        return Some(head.and(expect_end(c, Statement::SqlExecute)));
+        return Some(head.and(expect_end(cursor, Statement::SqlExecute)));
     }
-    c.is_word("EXECUTE").then_some(Ok(Statement::SqlExecute))
+    cursor
+        .is_word("EXECUTE")
+        .then_some(Ok(Statement::SqlExecute))
 }
 
 /// Returns the token index of the statement after EXPLAIN's options.
-fn explained(mut c: Cursor<'_>) -> usize {
+fn explained(mut cursor: Cursor<'_>) -> usize {
     loop {
-        if c.eat_any(&["EXTENDED", "PARTITIONS", "ANALYZE"]) {
+        if cursor.eat_any(&["EXTENDED", "PARTITIONS", "ANALYZE"]) {
             continue;
         }
-        if c.eat("FORMAT") {
-            c.eat_op(Op::Eq);
-            c.next();
+        if cursor.eat("FORMAT") {
+            cursor.eat_op(Op::Eq);
+            cursor.next();
             continue;
         }
-        return c.index;
+        return cursor.index;
     }
 }
 

@@ -90,30 +90,33 @@ const SHOW_COUNTERS: [(&[&str], &str); 29] = [
 
 /// Returns the counter name without the `Com_` prefix, or `None` if servers have no counter for the
 /// statement.
-pub fn status_counter_name(statement: &Statement, c: Cursor<'_>) -> Option<String> {
+pub fn status_counter_name(statement: &Statement, cursor: Cursor<'_>) -> Option<String> {
     let name = match statement {
         Statement::Query => "select",
         Statement::Insert(i) => {
             let is_query = |i: &crate::insert::Insert| matches!(i.source, InsertSource::Select(_));
-            match (c.is_word("REPLACE"), i.as_deref().is_some_and(is_query)) {
+            match (
+                cursor.is_word("REPLACE"),
+                i.as_deref().is_some_and(is_query),
+            ) {
                 (false, false) => "insert",
                 (false, true) => "insert_select",
                 (true, false) => "replace",
                 (true, true) => "replace_select",
             }
         }
-        Statement::Update if has_multiple_tables(c, "SET") => "update_multi",
+        Statement::Update if has_multiple_tables(cursor, "SET") => "update_multi",
         Statement::Update => "update",
-        Statement::Delete if is_multi_table_delete(c) => "delete_multi",
+        Statement::Delete if is_multi_table_delete(cursor) => "delete_multi",
         Statement::Delete => "delete",
         Statement::Transaction(t) => transaction_counter(t),
-        _ => return keyword_counter(c),
+        _ => return keyword_counter(cursor),
     };
     Some(name.to_string())
 }
 
-fn transaction_counter(t: &Transaction) -> &'static str {
-    match t {
+fn transaction_counter(transaction: &Transaction) -> &'static str {
+    match transaction {
         Transaction::Begin { .. } => "begin",
         Transaction::Commit(_) => "commit",
         Transaction::Rollback(_) => "rollback",
@@ -124,38 +127,38 @@ fn transaction_counter(t: &Transaction) -> &'static str {
     }
 }
 
-fn keyword_counter(mut c: Cursor<'_>) -> Option<String> {
-    if c.eat("SHOW") {
-        return show_counter(c);
+fn keyword_counter(mut cursor: Cursor<'_>) -> Option<String> {
+    if cursor.eat("SHOW") {
+        return show_counter(cursor);
     }
-    if c.eat_any(&["DESCRIBE", "DESC"]) {
+    if cursor.eat_any(&["DESCRIBE", "DESC"]) {
         return Some("show_fields".to_string());
     }
-    if let Some(known) = first_match(&KEYWORD_COUNTERS, c) {
+    if let Some(known) = first_match(&KEYWORD_COUNTERS, cursor) {
         return Some(known);
     }
-    let verb = c.eat_one(&["CREATE", "ALTER", "DROP", "RENAME"])?;
+    let verb = cursor.eat_one(&["CREATE", "ALTER", "DROP", "RENAME"])?;
     // Skip OR REPLACE, TEMPORARY, UNIQUE, DEFINER = ... up to the object keyword.
     let mut temporary = "";
-    while !c.at_end() {
-        if c.is_word("TEMPORARY") {
+    while !cursor.at_end() {
+        if cursor.is_word("TEMPORARY") {
             temporary = "temporary_";
         }
-        if let Some((_, object)) = OBJECTS.iter().find(|(word, _)| c.is_word(word)) {
+        if let Some((_, object)) = OBJECTS.iter().find(|(word, _)| cursor.is_word(word)) {
             return Some(format!("{}_{temporary}{object}", verb.to_lowercase()));
         }
-        c.next();
+        cursor.next();
     }
     None
 }
 
-fn show_counter(mut c: Cursor<'_>) -> Option<String> {
-    while c.eat_any(&["FULL", "EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]) {}
-    if let Some(known) = first_match(&SHOW_COUNTERS, c) {
+fn show_counter(mut cursor: Cursor<'_>) -> Option<String> {
+    while cursor.eat_any(&["FULL", "EXTENDED", "GLOBAL", "SESSION", "LOCAL", "STORAGE"]) {}
+    if let Some(known) = first_match(&SHOW_COUNTERS, cursor) {
         return Some(known);
     }
-    c.expect_word("CREATE")?;
-    let object = OBJECTS.iter().find(|(word, _)| c.is_word(word));
+    cursor.expect_word("CREATE")?;
+    let object = OBJECTS.iter().find(|(word, _)| cursor.is_word(word));
     object.map(|(_, object)| format!("show_create_{object}"))
 }
 
@@ -171,17 +174,17 @@ fn has_multiple_tables(mut c: Cursor<'_>, end: &str) -> bool {
     !c.at_end() && !c.is_word(end)
 }
 
-fn is_multi_table_delete(mut c: Cursor<'_>) -> bool {
-    c.next();
-    while c.eat_any(&["LOW_PRIORITY", "QUICK", "IGNORE", "HISTORY"]) {}
-    if !c.eat("FROM") {
+fn is_multi_table_delete(mut cursor: Cursor<'_>) -> bool {
+    cursor.next();
+    while cursor.eat_any(&["LOW_PRIORITY", "QUICK", "IGNORE", "HISTORY"]) {}
+    if !cursor.eat("FROM") {
         return true;
     }
-    while !c.at_end() && !c.is_word("WHERE") {
-        if c.is_word("USING") {
+    while !cursor.at_end() && !cursor.is_word("WHERE") {
+        if cursor.is_word("USING") {
             return true;
         }
-        c.next();
+        cursor.next();
     }
     false
 }

@@ -36,60 +36,60 @@ pub enum Transaction {
 }
 
 /// Parses a transaction control statement; returns `None` for other statements and for invalid syntax.
-pub fn parse(mut c: Cursor<'_>) -> Option<Transaction> {
-    let out = if c.eat("BEGIN") {
+pub fn parse(mut cursor: Cursor<'_>) -> Option<Transaction> {
+    let out = if cursor.eat("BEGIN") {
         // BEGIN NOT ATOMIC opens a compound statement. A BEGIN inside a routine never reaches this parser.
-        if c.is_word("NOT") {
+        if cursor.is_word("NOT") {
             return None;
         }
-        c.eat("WORK");
+        cursor.eat("WORK");
         Transaction::Begin {
             snapshot: false,
             read_only: None,
         }
-    } else if c.eat_all(&["START", "TRANSACTION"]) {
-        start(&mut c)?
-    } else if c.eat("COMMIT") {
-        c.eat("WORK");
-        Transaction::Commit(completion(&mut c)?)
-    } else if c.eat("ROLLBACK") {
-        c.eat("WORK");
-        if c.eat("TO") {
+    } else if cursor.eat_all(&["START", "TRANSACTION"]) {
+        start(&mut cursor)?
+    } else if cursor.eat("COMMIT") {
+        cursor.eat("WORK");
+        Transaction::Commit(completion(&mut cursor)?)
+    } else if cursor.eat("ROLLBACK") {
+        cursor.eat("WORK");
+        if cursor.eat("TO") {
             // If nothing follows, SAVEPOINT is the savepoint's name.
-            if !c.at(c.index + 1).at_end() {
-                c.eat("SAVEPOINT");
+            if !cursor.at(cursor.index + 1).at_end() {
+                cursor.eat("SAVEPOINT");
             }
-            Transaction::RollbackTo(c.spelling()?)
+            Transaction::RollbackTo(cursor.spelling()?)
         } else {
-            Transaction::Rollback(completion(&mut c)?)
+            Transaction::Rollback(completion(&mut cursor)?)
         }
-    } else if c.eat("SAVEPOINT") {
-        Transaction::Savepoint(c.spelling()?)
-    } else if c.eat_all(&["RELEASE", "SAVEPOINT"]) {
-        Transaction::Release(c.spelling()?)
-    } else if c.eat("XA") {
+    } else if cursor.eat("SAVEPOINT") {
+        Transaction::Savepoint(cursor.spelling()?)
+    } else if cursor.eat_all(&["RELEASE", "SAVEPOINT"]) {
+        Transaction::Release(cursor.spelling()?)
+    } else if cursor.eat("XA") {
         return Some(Transaction::Xa);
     } else {
         return None;
     };
-    c.at_end().then_some(out)
+    cursor.at_end().then_some(out)
 }
 
-fn start(c: &mut Cursor<'_>) -> Option<Transaction> {
+fn start(cursor: &mut Cursor<'_>) -> Option<Transaction> {
     let mut snapshot = false;
     let mut read_only = None;
-    while !c.at_end() {
-        if c.eat_all(&["WITH", "CONSISTENT", "SNAPSHOT"]) {
+    while !cursor.at_end() {
+        if cursor.eat_all(&["WITH", "CONSISTENT", "SNAPSHOT"]) {
             snapshot = true;
-        } else if c.eat_all(&["READ", "ONLY"]) && read_only.is_none() {
+        } else if cursor.eat_all(&["READ", "ONLY"]) && read_only.is_none() {
             read_only = Some(true);
-        } else if c.eat_all(&["READ", "WRITE"]) && read_only.is_none() {
+        } else if cursor.eat_all(&["READ", "WRITE"]) && read_only.is_none() {
             read_only = Some(false);
         } else {
             return None;
         }
         // A comma is required between characteristics and allowed nowhere else.
-        if c.eat_op(crate::Op::Comma) == c.at_end() {
+        if cursor.eat_op(crate::Op::Comma) == cursor.at_end() {
             return None;
         }
     }
@@ -99,15 +99,15 @@ fn start(c: &mut Cursor<'_>) -> Option<Transaction> {
     })
 }
 
-fn completion(c: &mut Cursor<'_>) -> Option<Completion> {
+fn completion(cursor: &mut Cursor<'_>) -> Option<Completion> {
     let mut out = Completion::default();
-    if c.eat("AND") {
-        out.chain = !c.eat("NO");
-        c.expect_word("CHAIN")?;
+    if cursor.eat("AND") {
+        out.chain = !cursor.eat("NO");
+        cursor.expect_word("CHAIN")?;
     }
-    if c.eat("RELEASE") {
+    if cursor.eat("RELEASE") {
         out.release = true;
-    } else if c.eat("NO") && !c.eat("RELEASE") {
+    } else if cursor.eat("NO") && !cursor.eat("RELEASE") {
         return None;
     }
     (!(out.chain && out.release)).then_some(out)

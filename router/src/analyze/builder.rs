@@ -74,19 +74,19 @@ impl<'a> Builder<'a> {
     /// Analyzes a query at the given position, nested in the given outer block.
     pub(super) fn query(
         &mut self,
-        q: &'a ast::Query,
+        query: &'a ast::Query,
         position: QueryPosition,
         outer_block: Option<BlockId>,
         tokens: Option<TokenRange>,
     ) -> QueryId {
-        let id = self.enter(q, position, tokens);
+        let id = self.enter(query, position, tokens);
         let outside = std::mem::replace(&mut self.block, outer_block);
-        if let Some(with) = &q.with {
+        if let Some(with) = &query.with {
             self.with(id, with, outer_block);
         }
-        let mut at = self.body_start(q, tokens);
+        let mut at = self.body_start(query, tokens);
         let end = tokens.map_or(0, |t| t.end);
-        let body = self.body(&q.body, id, &mut at, end);
+        let body = self.body(&query.body, id, &mut at, end);
         // ORDER BY and LIMIT of a single SELECT can reference its tables.
         self.block = match body {
             Body::Block(b) => Some(b),
@@ -97,7 +97,7 @@ impl<'a> Builder<'a> {
         if let (Some(rest), Some(outline)) = (rest, &self.outline) {
             self.out.queries[id].clauses = outline.tail(rest, false);
         }
-        self.tail(id, q);
+        self.tail(id, query);
         self.block = outside;
         self.queries.pop();
         id
@@ -106,7 +106,7 @@ impl<'a> Builder<'a> {
     /// Adds an empty query and makes it the innermost enclosing query.
     pub(super) fn enter(
         &mut self,
-        q: &'a ast::Query,
+        query: &'a ast::Query,
         position: QueryPosition,
         tokens: Option<TokenRange>,
     ) -> QueryId {
@@ -114,7 +114,7 @@ impl<'a> Builder<'a> {
         // Name resolution compares each query with the others.
         budget::spend(4 * self.out.queries.len());
         self.out.queries.push(Query {
-            ast: q,
+            ast: query,
             position,
             ctes: Vec::new(),
             body: Body::Unknown,
@@ -131,9 +131,9 @@ impl<'a> Builder<'a> {
     }
 
     /// The token index at which a query's body starts, after its WITH clause.
-    pub(super) fn body_start(&self, q: &ast::Query, tokens: Option<TokenRange>) -> Option<u32> {
+    pub(super) fn body_start(&self, query: &ast::Query, tokens: Option<TokenRange>) -> Option<u32> {
         let start = tokens?.start;
-        match q.with.as_ref().map(|w| w.cte_tables.last()) {
+        match query.with.as_ref().map(|w| w.cte_tables.last()) {
             None => Some(start),
             Some(last) => Some(token_at(self.tokens, last?.closing_paren_token.0.span)? + 1),
         }
@@ -249,9 +249,9 @@ impl<'a> Builder<'a> {
     }
 
     /// Analyzes the clauses after a query's body: ORDER BY, LIMIT and FETCH.
-    fn tail(&mut self, id: QueryId, q: &'a ast::Query) {
+    fn tail(&mut self, id: QueryId, query: &'a ast::Query) {
         let clauses = self.out.queries[id].clauses;
-        if let Some(order) = &q.order_by {
+        if let Some(order) = &query.order_by {
             match &order.kind {
                 OrderByKind::Expressions(list) if order.interpolate.is_none() => {
                     let content = clauses.order_by.map(|c| c.content);
@@ -262,7 +262,7 @@ impl<'a> Builder<'a> {
         }
         let mut limit = None;
         let mut offset = None;
-        match &q.limit_clause {
+        match &query.limit_clause {
             None => {}
             Some(LimitClause::OffsetCommaLimit {
                 offset: o,
@@ -283,7 +283,7 @@ impl<'a> Builder<'a> {
                 }
             }
         }
-        if let Some(fetch) = &q.fetch {
+        if let Some(fetch) = &query.fetch {
             if fetch.with_ties || fetch.percent || limit.is_some() {
                 self.unsupported("this kind of FETCH");
             }
@@ -291,22 +291,22 @@ impl<'a> Builder<'a> {
         }
         self.out.queries[id].limit = limit.map(|e| self.literal(e));
         self.out.queries[id].offset = offset.map(|e| self.literal(e));
-        let more = q.for_clause.is_some()
-            || q.settings.is_some()
-            || q.format_clause.is_some()
-            || !q.pipe_operators.is_empty();
+        let more = query.for_clause.is_some()
+            || query.settings.is_some()
+            || query.format_clause.is_some()
+            || !query.pipe_operators.is_empty();
         if more {
             self.unsupported("this clause at the end of a query");
         }
     }
 
     /// Analyzes a single-token expression, such as the row count of LIMIT.
-    pub(super) fn literal(&mut self, e: &'a Expr) -> AnalyzedExpr<'a> {
-        let at = match e {
+    pub(super) fn literal(&mut self, expr: &'a Expr) -> AnalyzedExpr<'a> {
+        let at = match expr {
             Expr::Value(v) => token_at(self.tokens, v.span),
             _ => None,
         };
-        self.expression(e, at.map(|at| TokenRange::new(at, at + 1)))
+        self.expression(expr, at.map(|at| TokenRange::new(at, at + 1)))
     }
 
     /// Adds a block and makes it the current one.
@@ -319,22 +319,22 @@ impl<'a> Builder<'a> {
 
     fn select(
         &mut self,
-        s: &'a ast::Select,
+        select: &'a ast::Select,
         query: QueryId,
         clauses: Option<SelectClauses>,
     ) -> BlockId {
-        let id = self.open(BlockKind::Select(s), Some(query));
+        let id = self.open(BlockKind::Select(select), Some(query));
         self.depth += 1;
         let content = |c: Option<Clause>| c.map(|c| c.content);
         let c = clauses.unwrap_or_default();
-        let derived = self.from(id, &s.from, content(c.from));
-        self.items(id, &s.projection, content(c.items));
+        let derived = self.from(id, &select.from, content(c.from));
+        self.items(id, &select.projection, content(c.items));
         self.analyze_from_queries(id, &derived);
-        let conditions = self.condition(s.selection.as_ref(), content(c.conditions));
-        let (group_by, has_rollup) = self.group_by(&s.group_by, content(c.group_by));
-        let having = self.condition(s.having.as_ref(), content(c.having));
-        let windows = self.windows(s);
-        self.check_select(s);
+        let conditions = self.condition(select.selection.as_ref(), content(c.conditions));
+        let (group_by, has_rollup) = self.group_by(&select.group_by, content(c.group_by));
+        let having = self.condition(select.having.as_ref(), content(c.having));
+        let windows = self.windows(select);
+        self.check_select(select);
         let block = &mut self.out.blocks[id];
         block.clauses = clauses;
         block.conditions = conditions;
@@ -348,10 +348,10 @@ impl<'a> Builder<'a> {
 
     fn group_by(
         &mut self,
-        g: &'a GroupByExpr,
+        group_by_expr: &'a GroupByExpr,
         content: Option<TokenRange>,
     ) -> (Vec<AnalyzedExpr<'a>>, bool) {
-        match g {
+        match group_by_expr {
             GroupByExpr::Expressions(list, modifiers) => {
                 let sets =
                     |e: &Expr| matches!(e, Expr::Rollup(_) | Expr::Cube(_) | Expr::GroupingSets(_));
@@ -365,9 +365,9 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn windows(&mut self, s: &'a ast::Select) -> Vec<AnalyzedExpr<'a>> {
+    fn windows(&mut self, select: &'a ast::Select) -> Vec<AnalyzedExpr<'a>> {
         let mut parts = Vec::new();
-        for definition in &s.named_window {
+        for definition in &select.named_window {
             if let ast::NamedWindowExpr::WindowSpec(w) = &definition.1 {
                 window_parts(w, &mut parts);
             }
@@ -382,18 +382,18 @@ impl<'a> Builder<'a> {
     }
 
     /// Refuses clauses of other SQL dialects.
-    fn check_select(&mut self, s: &ast::Select) {
-        let foreign = s.qualify.is_some()
-            || s.prewhere.is_some()
-            || s.top.is_some()
-            || s.exclude.is_some()
-            || s.value_table_mode.is_some()
-            || !s.lateral_views.is_empty()
-            || !s.connect_by.is_empty()
-            || !s.cluster_by.is_empty()
-            || !s.distribute_by.is_empty()
-            || !s.sort_by.is_empty()
-            || s.flavor != ast::SelectFlavor::Standard;
+    fn check_select(&mut self, select: &ast::Select) {
+        let foreign = select.qualify.is_some()
+            || select.prewhere.is_some()
+            || select.top.is_some()
+            || select.exclude.is_some()
+            || select.value_table_mode.is_some()
+            || !select.lateral_views.is_empty()
+            || !select.connect_by.is_empty()
+            || !select.cluster_by.is_empty()
+            || !select.distribute_by.is_empty()
+            || !select.sort_by.is_empty()
+            || select.flavor != ast::SelectFlavor::Standard;
         if foreign {
             self.unsupported("a clause of this SELECT");
         }

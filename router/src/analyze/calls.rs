@@ -127,7 +127,7 @@ fn has_space_after(tokens: &[Token], name: &Ident) -> bool {
 
 /// The token ranges of a call and of its arguments.
 fn locate_call(
-    f: &Function,
+    function: &Function,
     tokens: &[Token],
     outline: &Outline<'_>,
 ) -> Option<(TokenRange, Option<TokenRange>)> {
@@ -135,8 +135,8 @@ fn locate_call(
         Some(ObjectNamePart::Identifier(i)) => token_at(tokens, i.span),
         _ => None,
     };
-    let first = at(f.name.0.first())?;
-    let last = at(f.name.0.last())?;
+    let first = at(function.name.0.first())?;
+    let last = at(function.name.0.last())?;
     let mut arguments = None;
     let mut end = last + 1;
     if outline.is_op(end, Op::LParen) {
@@ -144,14 +144,14 @@ fn locate_call(
         end = arguments?.end + 1;
     }
     let words = |at, list: &[&str]| outline.is_word(at, list);
-    if !f.within_group.is_empty() {
+    if !function.within_group.is_empty() {
         let group = words(end, &["WITHIN"]) && words(end + 1, &["GROUP"]);
         end = outline.inside(end + 2).filter(|_| group)?.end + 1;
     }
     if words(end, &["IGNORE", "RESPECT"]) && words(end + 1, &["NULLS"]) {
         end += 2;
     }
-    if f.over.is_some() {
+    if function.over.is_some() {
         if !words(end, &["OVER"]) {
             return None;
         }

@@ -37,8 +37,8 @@ impl<'a> Analysis<'a> {
     }
 
     /// The query of a derived table or CTE.
-    pub(super) fn query_of(&self, i: TableInstanceId) -> Option<QueryId> {
-        match self.instances[i].relation {
+    pub(super) fn query_of(&self, id: TableInstanceId) -> Option<QueryId> {
+        match self.instances[id].relation {
             Relation::Derived { query, .. } => query,
             Relation::Cte(holder, at) => self.queries[holder].ctes.get(at)?.query,
             _ => None,
@@ -46,8 +46,8 @@ impl<'a> Analysis<'a> {
     }
 
     /// The list that renames the columns of a derived table or CTE; empty if there is none.
-    pub(super) fn column_list(&self, i: TableInstanceId) -> Vec<&str> {
-        let instance = &self.instances[i];
+    pub(super) fn column_list(&self, id: TableInstanceId) -> Vec<&str> {
+        let instance = &self.instances[id];
         match instance.relation {
             Relation::Cte(holder, at) if instance.column_names.is_empty() => {
                 let columns = &self.queries[holder].ctes[at].alias.columns;

@@ -79,15 +79,15 @@ const NUMERIC: [&str; 34] = [
     "BIT_COUNT",
 ];
 
-/// How the values of `e` compare; `None` if uncertain. `definition` returns the table of a column reference.
+/// How the values of `expr` compare; `None` if uncertain. `definition` returns the table of a column reference.
 pub fn comparison<'d>(
-    e: &Expr,
+    expr: &Expr,
     definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,
 ) -> Option<Comparison> {
-    match e {
+    match expr {
         Expr::Nested(e) => comparison(e, definition),
-        Expr::Identifier(name) => of_column(definition(e)?, &name.value),
-        Expr::CompoundIdentifier(parts) => of_column(definition(e)?, &parts.last()?.value),
+        Expr::Identifier(name) => of_column(definition(expr)?, &name.value),
+        Expr::CompoundIdentifier(parts) => of_column(definition(expr)?, &parts.last()?.value),
         Expr::BinaryOp { left, op, right } => {
             is_numeric(left, op, right).then_some(Comparison::Value)
         }
@@ -115,16 +115,21 @@ pub fn comparison<'d>(
     }
 }
 
-/// True if evaluating `e` a second time cannot raise an error or warning that the first evaluation did not.
-pub fn is_quiet<'d>(e: &Expr, definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>) -> bool {
+/// True if evaluating `expression` a second time cannot raise an error or warning that the first evaluation did not.
+pub fn is_quiet<'d>(
+    expression: &Expr,
+    definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,
+) -> bool {
     let quiet = |e: &Expr| is_quiet(e, definition);
     let is_number = |e: &Expr| match e {
         Expr::Value(v) => matches!(v.value, Value::Number(..)),
         e => matches!(comparison(e, definition), Some(Comparison::Value)),
     };
-    match e {
+    match expression {
         Expr::Nested(e) | Expr::IsNull(e) | Expr::IsNotNull(e) => quiet(e),
-        Expr::Identifier(_) | Expr::CompoundIdentifier(_) => comparison(e, definition).is_some(),
+        Expr::Identifier(_) | Expr::CompoundIdentifier(_) => {
+            comparison(expression, definition).is_some()
+        }
         Expr::Value(v) => matches!(v.value, Value::Number(..)),
         Expr::BinaryOp {
             left,
@@ -164,15 +169,15 @@ fn is_numeric(left: &Expr, op: &BinaryOperator, right: &Expr) -> bool {
 }
 
 fn of_call<'d>(
-    f: &Function,
+    function: &Function,
     definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,
 ) -> Option<Comparison> {
-    let name = builtin_name(f)?;
+    let name = builtin_name(function)?;
     let is = |list: &[&str]| is_one_of(&name.value, list);
     if is(&NUMERIC) {
         return Some(Comparison::Value);
     }
-    let [argument] = plain_arguments(f)?;
+    let [argument] = plain_arguments(function)?;
     match of_column(definition(argument)?, column_of(argument)?)? {
         text @ Comparison::Text(_) => is(&["LOWER", "UPPER", "LCASE", "UCASE"]).then_some(text),
         Comparison::Value => is(&["DATE"]).then_some(Comparison::Value),

@@ -117,18 +117,18 @@ impl ConstraintExtractor<'_, '_> {
     }
 
     /// Adds the constraints implied by a condition that every relevant row satisfies.
-    fn term(&self, e: &Expr, out: &mut KeyConstraints) {
-        match e {
+    fn term(&self, expression: &Expr, out: &mut KeyConstraints) {
+        match expression {
             Expr::Nested(inner) => self.term(inner, out),
             Expr::BinaryOp { op, .. } if *op == BinaryOperator::And => {
-                for conjunct in chain_operands(e, op) {
+                for conjunct in chain_operands(expression, op) {
                     self.term(conjunct, out);
                 }
             }
             Expr::BinaryOp {
                 op: BinaryOperator::Or,
                 ..
-            } => self.or(e, out),
+            } => self.or(expression, out),
             Expr::BinaryOp { left, op, right } => {
                 self.comparison(left, op, right, out);
                 if let Some(flipped) = flip(op) {
@@ -164,8 +164,8 @@ impl ConstraintExtractor<'_, '_> {
     }
 
     /// Derives constraints from an OR chain. Every branch must specify whole keys.
-    fn or(&self, e: &Expr, out: &mut KeyConstraints) {
-        let mut arms = chain_operands(e, &BinaryOperator::Or)
+    fn or(&self, expr: &Expr, out: &mut KeyConstraints) {
+        let mut arms = chain_operands(expr, &BinaryOperator::Or)
             .into_iter()
             .map(|arm| {
                 let mut constraints = KeyConstraints::default();
@@ -235,15 +235,15 @@ impl ConstraintExtractor<'_, '_> {
         }
     }
 
-    fn in_list(&self, e: &Expr, list: &[Expr], out: &mut KeyConstraints) {
+    fn in_list(&self, expr: &Expr, list: &[Expr], out: &mut KeyConstraints) {
         if list.len() > POINTS_MAX {
             return;
         }
-        if let Expr::Tuple(columns) = e {
+        if let Expr::Tuple(columns) = expr {
             self.in_tuples(columns, list, out);
             return;
         }
-        let Some(c) = self.column(e) else {
+        let Some(c) = self.column(expr) else {
             return;
         };
         let values: Option<Vec<_>> = list.iter().map(|v| self.source(v)).collect();
@@ -300,8 +300,8 @@ impl ConstraintExtractor<'_, '_> {
 }
 
 /// The source of a literal, a parameter, NULL or DATABASE(); `None` for other expressions.
-pub(crate) fn source(tokens: &[Token], e: &Expr) -> Option<ValueSource> {
-    match e {
+pub(crate) fn source(tokens: &[Token], expression: &Expr) -> Option<ValueSource> {
+    match expression {
         Expr::Nested(inner) => source(tokens, inner),
         Expr::UnaryOp {
             op: UnaryOperator::Minus,

@@ -33,13 +33,13 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    fn trace_keys(&mut self, i: TableInstanceId, depth: u32) -> Option<()> {
+    fn trace_keys(&mut self, id: TableInstanceId, depth: u32) -> Option<()> {
         let depth = depth.checked_sub(1)?;
         let query = self
-            .query_of(i)
-            .filter(|_| self.instances[i].derived_keys.is_none())?;
+            .query_of(id)
+            .filter(|_| self.instances[id].derived_keys.is_none())?;
         // A recursive CTE leads back here.
-        self.instances[i].derived_keys = Some(Vec::new());
+        self.instances[id].derived_keys = Some(Vec::new());
         let mut operands = Operands::default();
         self.add_operands(query, &self.queries[query].body, &mut operands)?;
         for &block in &operands.blocks {
@@ -60,15 +60,15 @@ impl<'a> Analysis<'a> {
             && self.is_exactly_analyzed()
             && !self.calls.iter().any(|call| call.is_seeded());
         for key in &first {
-            self.add_key(i, key, &others, may_filter);
+            self.add_key(id, key, &others, may_filter);
         }
         Some(())
     }
 
-    /// Makes `key` a key column of instance `i`, if the `others` of a set operation have a key in its place.
+    /// Makes `key` a key column of instance `id`, if the `others` of a set operation have a key in its place.
     fn add_key(
         &mut self,
-        i: TableInstanceId,
+        id: TableInstanceId,
         key: &SelectedKey,
         others: &[Vec<SelectedKey>],
         may_filter: bool,
@@ -82,16 +82,16 @@ impl<'a> Analysis<'a> {
             sources.push(list.iter().find(is_match)?.source);
         }
         let mut column = key.column.clone();
-        let names = self.column_list(i);
+        let names = self.column_list(id);
         if !names.is_empty() {
             column.name = names.get(key.position?)?.to_string();
         }
-        let keys = self.instances[i].derived_keys.as_mut()?;
+        let keys = self.instances[id].derived_keys.as_mut()?;
         budget::spend(keys.len());
         if keys.iter().any(|k| k.name.is_name(&column.name)) {
             return None;
         }
-        let own = (i, keys.len());
+        let own = (id, keys.len());
         keys.push(column);
         // An outer join, aggregate or ROLLUP can add only NULLs, which no equality passes on.
         if others.is_empty() {

@@ -31,16 +31,19 @@ pub struct DistinctPushdown {
 
 impl<'a> Analysis<'a> {
     /// The DISTINCT pushdown for an instance; `None` if duplicates may affect the result or cannot occur.
-    pub fn distinct_pushdown(&self, i: TableInstanceId) -> Option<DistinctPushdown> {
-        let id = self.instances[i].block;
+    pub fn distinct_pushdown(
+        &self,
+        table_instance_id: TableInstanceId,
+    ) -> Option<DistinctPushdown> {
+        let id = self.instances[table_instance_id].block;
         let block = &self.blocks[id];
-        let table = self.instances[i].table()?;
+        let table = self.instances[table_instance_id].table()?;
         let query = &self.queries[block.query?];
         let definition = &*table.definition;
         let is_plain = matches!(block.from[..], [FromItem::Instance(_)])
             && !block.has_rollup
             && !self.blocks.iter().any(|b| b.has_outer_aggregate)
-            && self.pushdown_predicates(i).len() == block.conditions.len();
+            && self.pushdown_predicates(table_instance_id).len() == block.conditions.len();
         if !self.is_exactly_analyzed() || !is_plain {
             return None;
         }
@@ -62,7 +65,7 @@ impl<'a> Analysis<'a> {
         }
         let mut columns = Vec::new();
         for expression in expressions.into_iter().chain(&block.having) {
-            self.add_columns(expression, i, definition, &mut columns)?;
+            self.add_columns(expression, table_instance_id, definition, &mut columns)?;
         }
         let has_all = |k: &UniqueKey| {
             k.columns
@@ -98,7 +101,7 @@ impl<'a> Analysis<'a> {
     fn add_columns(
         &self,
         expression: &AnalyzedExpr<'a>,
-        i: TableInstanceId,
+        id: TableInstanceId,
         definition: &TableDefinition,
         out: &mut Vec<(String, bool)>,
     ) -> Option<()> {
@@ -121,7 +124,7 @@ impl<'a> Analysis<'a> {
                 (Binding::Item(_), None) => continue,
                 // The alias of a select list item may also refer to the column.
                 (Binding::Item(_), Some(column)) => column,
-                (Binding::Instance(own), Some(column)) if own == i => column,
+                (Binding::Instance(own), Some(column)) if own == id => column,
                 _ => return None,
             };
             let column = (column.name.clone(), is_grouped_as_string(column)?);

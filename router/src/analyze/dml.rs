@@ -67,68 +67,68 @@ pub(crate) fn changed_columns(u: &Update) -> Vec<String> {
 }
 
 /// True for an UPDATE that may change a sharding key, so that rows may have to move between shards.
-pub(crate) fn updates_key(a: &Analysis<'_>) -> bool {
-    let Some(BlockKind::Update(u)) = a.blocks.first().map(|b| b.kind) else {
+pub(crate) fn updates_key(analysis: &Analysis<'_>) -> bool {
+    let Some(BlockKind::Update(u)) = analysis.blocks.first().map(|b| b.kind) else {
         return false;
     };
     let is_key = |column: &str| {
-        let mut instances = a.instances.iter().filter(|i| i.depth == 0);
+        let mut instances = analysis.instances.iter().filter(|i| i.depth == 0);
         instances.any(|i| i.sharding().is_some_and(|s| s.key_index(column).is_some()))
     };
     changed_columns(u).iter().any(|c| is_key(c))
 }
 
 /// Validates an UPDATE or DELETE and records obstacles to running it on several shards.
-pub(crate) fn check_change(a: &mut Analysis<'_>) -> Result<(), Refusal> {
-    let block = &a.blocks[0];
+pub(crate) fn check_change(analysis: &mut Analysis<'_>) -> Result<(), Refusal> {
+    let block = &analysis.blocks[0];
     let (verb, has_join) = match block.kind {
         BlockKind::Update(u) if u.assignments.iter().any(|a| assigned(a).is_none()) => {
             return Err(WriteError::TupleAssignment.into());
         }
         BlockKind::Update(u) => ("UPDATE", !u.table.joins.is_empty() || u.from.is_some()),
-        _ => ("DELETE", is_multi_table_delete(a)),
+        _ => ("DELETE", is_multi_table_delete(analysis)),
     };
     for (is_present, what) in [
         (has_join, "multiple tables"),
         (!block.order_by.is_empty(), "ORDER BY"),
         (block.limit.is_some(), "LIMIT"),
         (!block.items.is_empty(), "RETURNING"),
-        (a.instances.len() > 1, "a subquery or a join"),
+        (analysis.instances.len() > 1, "a subquery or a join"),
     ] {
         if is_present {
-            a.record_obstacle(Obstacle::WriteWith { verb, what });
+            analysis.record_obstacle(Obstacle::WriteWith { verb, what });
         }
     }
-    a.check_calls();
+    analysis.check_calls();
     Ok(())
 }
 
-fn is_joined(d: &Delete) -> bool {
-    let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &d.from;
-    !d.tables.is_empty()
-        || d.using.is_some()
+fn is_joined(delete: &Delete) -> bool {
+    let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
+    !delete.tables.is_empty()
+        || delete.using.is_some()
         || from.len() != 1
         || from.iter().any(|t| !t.joins.is_empty())
 }
 
 /// True for a DELETE in multi-table syntax.
-pub(crate) fn is_multi_table_delete(a: &Analysis<'_>) -> bool {
-    matches!(a.blocks.first().map(|b| b.kind), Some(BlockKind::Delete(d)) if is_joined(d))
+pub(crate) fn is_multi_table_delete(analysis: &Analysis<'_>) -> bool {
+    matches!(analysis.blocks.first().map(|b| b.kind), Some(BlockKind::Delete(d)) if is_joined(d))
 }
 
 /// Checks that a write to a reference table has the same effect on every shard.
 pub(crate) fn check_reference_write(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     flags: StatementFlags,
 ) -> Result<(), Refusal> {
-    if a.any_placement(|p| !matches!(p, Placement::Reference)) {
+    if analysis.any_placement(|p| !matches!(p, Placement::Reference)) {
         return Err(WriteError::ReferenceSources.into());
     }
-    if let Some(c) = a.calls.iter().find(|c| c.function.is_none()) {
+    if let Some(c) = analysis.calls.iter().find(|c| c.function.is_none()) {
         let function = c.name.clone();
         return Err(WriteError::ReferenceFunction { function }.into());
     }
-    if flags.non_deterministic || flags.skips_locked || a.obstacle.is_some() {
+    if flags.non_deterministic || flags.skips_locked || analysis.obstacle.is_some() {
         return Err(WriteError::NondeterministicReferenceWrite.into());
     }
     Ok(())
@@ -173,9 +173,9 @@ pub(crate) fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
 }
 
 /// The table instances whose rows an UPDATE or DELETE may change; `None` if uncertain.
-pub(crate) fn changed_instances<'s>(a: &'s Analysis<'_>) -> Option<Vec<&'s TableInstance>> {
-    let block = a.blocks.first().filter(|_| a.is_understood)?;
-    let own = block.instances.iter().map(|i| &a.instances[*i]);
+pub(crate) fn changed_instances<'s>(analysis: &'s Analysis<'_>) -> Option<Vec<&'s TableInstance>> {
+    let block = analysis.blocks.first().filter(|_| analysis.is_understood)?;
+    let own = block.instances.iter().map(|i| &analysis.instances[*i]);
     let changed = Vec::from_iter(own.filter(|i| i.table().is_some() && may_change(block, i)));
     let is_known = |column: &Ident| {
         changed

@@ -7,18 +7,20 @@ use sqlparser::ast::{Query, SetExpr, Statement};
 
 impl<'a> Builder<'a> {
     /// Analyzes `WITH ... UPDATE` or `WITH ... DELETE`; returns false for any other query.
-    pub(super) fn dml_with_cte(&mut self, q: &'a Query) -> bool {
-        let (Some(with), SetExpr::Update(change) | SetExpr::Delete(change)) = (&q.with, &*q.body)
+    pub(super) fn dml_with_cte(&mut self, query: &'a Query) -> bool {
+        let (Some(with), SetExpr::Update(change) | SetExpr::Delete(change)) =
+            (&query.with, &*query.body)
         else {
             return false;
         };
         let whole = self.outline.as_ref().map(|o| o.whole());
-        let has_more = q.order_by.is_some() || q.limit_clause.is_some() || q.fetch.is_some();
-        let Some(verb) = self.body_start(q, whole).filter(|_| !has_more) else {
+        let has_more =
+            query.order_by.is_some() || query.limit_clause.is_some() || query.fetch.is_some();
+        let Some(verb) = self.body_start(query, whole).filter(|_| !has_more) else {
             return false;
         };
         self.verb = verb;
-        let holder = self.enter(q, QueryPosition::Expression(None), None);
+        let holder = self.enter(query, QueryPosition::Expression(None), None);
         let names = with.cte_tables.iter().map(|c| Cte {
             alias: &c.alias,
             query: None,

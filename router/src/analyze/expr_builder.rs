@@ -76,8 +76,8 @@ impl<'a> Builder<'a> {
         expression
     }
 
-    fn leaf(&mut self, e: &'a Expr, expression: &mut AnalyzedExpr<'a>, harmless: &[&Expr]) {
-        match e {
+    fn leaf(&mut self, expr: &'a Expr, expression: &mut AnalyzedExpr<'a>, harmless: &[&Expr]) {
+        match expr {
             Expr::Identifier(i) => self.column(vec![i], expression),
             Expr::CompoundIdentifier(parts) => self.column(parts.iter().collect(), expression),
             Expr::Function(f) => {
@@ -87,7 +87,7 @@ impl<'a> Builder<'a> {
                 self.out.calls.push(call);
             }
             Expr::MatchAgainst { columns, .. } => {
-                if !harmless.iter().any(|h| std::ptr::eq(*h, e)) {
+                if !harmless.iter().any(|h| std::ptr::eq(*h, expr)) {
                     expression.calls.push(self.out.calls.len());
                     self.out.calls.push(Call::full_text());
                 }
@@ -224,9 +224,9 @@ impl<'a> Builder<'a> {
     }
 
     /// The token range of a subquery, inside its parentheses.
-    pub(super) fn locate(&self, q: &Query) -> Option<TokenRange> {
+    pub(super) fn locate(&self, query: &Query) -> Option<TokenRange> {
         let outline = self.outline.as_ref()?;
-        let (first, parentheses) = self.first_token(q)?;
+        let (first, parentheses) = self.first_token(query)?;
         let start = first.checked_sub(parentheses)?;
         let range = outline.inside(start.checked_sub(1)?)?;
         let opens = |at| outline.is_op(at, sql::Op::LParen);
@@ -242,11 +242,11 @@ impl<'a> Builder<'a> {
     }
 
     /// The index of a query's first keyword, and the number of its own parentheses that precede it.
-    fn first_token(&self, q: &Query) -> Option<(u32, u32)> {
-        if let Some(with) = &q.with {
+    fn first_token(&self, query: &Query) -> Option<(u32, u32)> {
+        if let Some(with) = &query.with {
             return Some((token_at(self.tokens, with.with_token.0.span)?, 0));
         }
-        let mut body = q.body.as_ref();
+        let mut body = query.body.as_ref();
         loop {
             match body {
                 SetExpr::Select(s) => {

@@ -15,18 +15,18 @@ pub(super) enum Part<'a> {
 }
 
 /// Appends the direct children of an expression in text order; returns false if its kind is unrecognized.
-pub(super) fn parts<'a>(e: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
+pub(super) fn parts<'a>(expr: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
     budget::spend(2);
-    if let Some(only) = only_part(e) {
+    if let Some(only) = only_part(expr) {
         push(only, out);
         return true;
     }
-    if let Some((left, right)) = two_parts(e) {
+    if let Some((left, right)) = two_parts(expr) {
         push(left, out);
         push(right, out);
         return true;
     }
-    match e {
+    match expr {
         Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Value(_) => {}
         Expr::TypedString(_) | Expr::MatchAgainst { .. } | Expr::Wildcard(_) => {}
         Expr::Exists { subquery, .. } | Expr::Subquery(subquery) => out.push(Part::Query(subquery)),
@@ -45,13 +45,13 @@ pub(super) fn parts<'a>(e: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
             }
             push_some(else_result.as_deref(), out);
         }
-        _ => return several_parts(e, out),
+        _ => return several_parts(expr, out),
     }
     true
 }
 
-fn only_part(e: &Expr) -> Option<&Expr> {
-    match e {
+fn only_part(expr: &Expr) -> Option<&Expr> {
+    match expr {
         Expr::IsFalse(e) | Expr::IsNotFalse(e) | Expr::IsTrue(e) | Expr::IsNotTrue(e) => Some(e),
         Expr::IsNull(e) | Expr::IsNotNull(e) | Expr::IsUnknown(e) | Expr::IsNotUnknown(e) => {
             Some(e)
@@ -73,8 +73,8 @@ fn only_part(e: &Expr) -> Option<&Expr> {
     }
 }
 
-fn two_parts(e: &Expr) -> Option<(&Expr, &Expr)> {
-    match e {
+fn two_parts(expr: &Expr) -> Option<(&Expr, &Expr)> {
+    match expr {
         Expr::BinaryOp { left, right, .. }
         | Expr::AnyOp { left, right, .. }
         | Expr::AllOp { left, right, .. }
@@ -95,8 +95,8 @@ fn two_parts(e: &Expr) -> Option<(&Expr, &Expr)> {
     }
 }
 
-fn several_parts<'a>(e: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
-    match e {
+fn several_parts<'a>(expression: &'a Expr, out: &mut Vec<Part<'a>>) -> bool {
+    match expression {
         Expr::Convert { expr, styles, .. } => {
             push(expr, out);
             push_all(styles, out);
@@ -167,9 +167,9 @@ fn push_order<'a>(list: &'a [OrderByExpr], out: &mut Vec<Part<'a>>) {
     out.extend(list.iter().map(|o| Part::Expr(&o.expr)));
 }
 
-fn function<'a>(f: &'a Function, out: &mut Vec<Part<'a>>) -> bool {
-    let mut known = matches!(f.parameters, FunctionArguments::None);
-    match &f.args {
+fn function<'a>(function: &'a Function, out: &mut Vec<Part<'a>>) -> bool {
+    let mut known = matches!(function.parameters, FunctionArguments::None);
+    match &function.args {
         FunctionArguments::None => {}
         FunctionArguments::Subquery(q) => out.push(Part::Query(q)),
         FunctionArguments::List(list) => {
@@ -191,9 +191,9 @@ fn function<'a>(f: &'a Function, out: &mut Vec<Part<'a>>) -> bool {
             }
         }
     }
-    push_order(&f.within_group, out);
-    known &= f.filter.is_none();
-    if let Some(WindowType::WindowSpec(window)) = &f.over {
+    push_order(&function.within_group, out);
+    known &= function.filter.is_none();
+    if let Some(WindowType::WindowSpec(window)) = &function.over {
         window_parts(window, out);
     }
     known
@@ -251,9 +251,9 @@ pub(crate) fn is_name(e: &Expr) -> bool {
     first_identifier(e).is_some()
 }
 
-/// The first part of the name that `e` consists of. Its address identifies the column reference.
-pub(super) fn first_identifier(e: &Expr) -> Option<&Ident> {
-    match e {
+/// The first part of the name that `expr` consists of. Its address identifies the column reference.
+pub(super) fn first_identifier(expr: &Expr) -> Option<&Ident> {
+    match expr {
         Expr::Nested(inner) => first_identifier(inner),
         Expr::Identifier(name) => Some(name),
         Expr::CompoundIdentifier(parts) => parts.first(),
@@ -269,9 +269,9 @@ pub(crate) fn unnested(e: &Expr) -> &Expr {
     }
 }
 
-/// The unqualified name, if `e` is a column reference without parentheses.
-pub(crate) fn column_of(e: &Expr) -> Option<&str> {
-    match e {
+/// The unqualified name, if `expr` is a column reference without parentheses.
+pub(crate) fn column_of(expr: &Expr) -> Option<&str> {
+    match expr {
         Expr::Identifier(name) => Some(&name.value),
         Expr::CompoundIdentifier(parts) => Some(&parts.last()?.value),
         _ => None,
@@ -285,8 +285,8 @@ pub(crate) fn builtin_name(f: &Function) -> Option<&Ident> {
 }
 
 /// The arguments of a call, if they are `N` expressions.
-pub(crate) fn plain_arguments<const N: usize>(f: &Function) -> Option<[&Expr; N]> {
-    let FunctionArguments::List(list) = &f.args else {
+pub(crate) fn plain_arguments<const N: usize>(function: &Function) -> Option<[&Expr; N]> {
+    let FunctionArguments::List(list) = &function.args else {
         return None;
     };
     let arguments = list.args.iter().map(|argument| match argument {
@@ -296,10 +296,10 @@ pub(crate) fn plain_arguments<const N: usize>(f: &Function) -> Option<[&Expr; N]
     arguments.collect::<Option<Vec<_>>>()?.try_into().ok()
 }
 
-/// `e` and all expressions within it, outside subqueries.
-pub(super) fn subexpressions(e: &Expr) -> Vec<&Expr> {
+/// `expr` and all expressions within it, outside subqueries.
+pub(super) fn subexpressions(expr: &Expr) -> Vec<&Expr> {
     let mut out = Vec::new();
-    let mut todo = vec![Part::Expr(e)];
+    let mut todo = vec![Part::Expr(expr)];
     while let Some(part) = todo.pop() {
         if let Part::Expr(e) = part {
             out.push(e);
@@ -310,9 +310,9 @@ pub(super) fn subexpressions(e: &Expr) -> Vec<&Expr> {
 }
 
 /// The operands of a chain of `operator`, in order. Chains can be long, so this does not recurse.
-pub(super) fn chain_operands<'e>(e: &'e Expr, operator: &BinaryOperator) -> Vec<&'e Expr> {
+pub(super) fn chain_operands<'e>(expr: &'e Expr, operator: &BinaryOperator) -> Vec<&'e Expr> {
     let mut operands = Vec::new();
-    let mut todo = vec![e];
+    let mut todo = vec![expr];
     while let Some(e) = todo.pop() {
         match e {
             Expr::BinaryOp { left, op, right } if op == operator => {

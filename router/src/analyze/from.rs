@@ -142,16 +142,16 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn factor(&mut self, f: &'a TableFactor) -> FromItem<'a> {
+    fn factor(&mut self, factor: &'a TableFactor) -> FromItem<'a> {
         if let TableFactor::NestedJoin {
             table_with_joins,
             alias: None,
-        } = f
+        } = factor
         {
             return self.nested(table_with_joins);
         }
         let tokens = self.ranges.tables.pop_front();
-        match f {
+        match factor {
             TableFactor::Table {
                 name,
                 alias,
@@ -168,7 +168,7 @@ impl<'a> Builder<'a> {
                 };
                 let name = alias.as_ref().map(|a| &a.name);
                 let i = self.add(relation, name, None, alias.as_ref(), tokens);
-                self.derived.push((i, f));
+                self.derived.push((i, factor));
                 FromItem::Instance(i)
             }
             TableFactor::JsonTable {
@@ -293,7 +293,7 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn derived_query(&mut self, i: TableInstanceId, factor: &'a TableFactor) {
+    fn derived_query(&mut self, table_instance_id: TableInstanceId, factor: &'a TableFactor) {
         let TableFactor::Derived {
             lateral, subquery, ..
         } = factor
@@ -307,8 +307,14 @@ impl<'a> Builder<'a> {
             self.block.and_then(|b| self.out.blocks[b].outer_block)
         };
         let tokens = self.locate(subquery);
-        let id = self.query(subquery, QueryPosition::From(i), outer_block, tokens);
-        if let Relation::Derived { query, .. } = &mut self.out.instances[i].relation {
+        let id = self.query(
+            subquery,
+            QueryPosition::From(table_instance_id),
+            outer_block,
+            tokens,
+        );
+        if let Relation::Derived { query, .. } = &mut self.out.instances[table_instance_id].relation
+        {
             *query = Some(id);
         }
     }

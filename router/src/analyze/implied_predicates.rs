@@ -16,27 +16,27 @@ pub(crate) type ImpliedPredicate = Vec<Vec<PushdownPredicate>>;
 
 impl<'a> Analysis<'a> {
     /// The predicates on an instance that follow from conditions that cannot be pushed down themselves.
-    pub(crate) fn implied_predicates(&self, i: TableInstanceId) -> Vec<ImpliedPredicate> {
+    pub(crate) fn implied_predicates(&self, id: TableInstanceId) -> Vec<ImpliedPredicate> {
         // A full-text search is evaluated on the shards only if its whole condition is.
         let outline = self.outline.as_ref();
         if outline.is_none_or(|o| (0..o.whole().end).any(|at| o.is_word(at, &["AGAINST"]))) {
             return Vec::new();
         }
-        let conditions = self.filter_conditions(i).expressions.into_iter();
+        let conditions = self.filter_conditions(id).expressions.into_iter();
         let of_several = conditions.filter(|c| c.instances.len() > 1 && c.queries.is_empty());
-        let in_where = self.blocks[self.instances[i].block].conditions.iter();
+        let in_where = self.blocks[self.instances[id].block].conditions.iter();
         let after_outer_join =
-            in_where.filter(|c| rejects_nulls(c, i) && self.is_on_nullable_side(i));
+            in_where.filter(|c| rejects_nulls(c, id) && self.is_on_nullable_side(id));
         of_several
             .chain(after_outer_join)
-            .filter_map(|c| self.implied_by(c, i))
+            .filter_map(|c| self.implied_by(c, id))
             .collect()
     }
 
     fn implied_by(
         &self,
         condition: &AnalyzedExpr<'a>,
-        i: TableInstanceId,
+        id: TableInstanceId,
     ) -> Option<ImpliedPredicate> {
         let outline = self.outline.as_ref()?;
         let arms = split(
@@ -47,7 +47,7 @@ impl<'a> Analysis<'a> {
         let of_arm = |arm| {
             let conjuncts = split(outline, arm, &BinaryOperator::And)?.into_iter();
             let own = Vec::from_iter(
-                conjuncts.filter_map(|part| self.typed_predicate(i, condition, part)),
+                conjuncts.filter_map(|part| self.typed_predicate(id, condition, part)),
             );
             (!own.is_empty()).then_some(own)
         };
@@ -55,8 +55,8 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// True if `condition` compares a column of instance `i`, and so is not true where that column is NULL.
-pub(crate) fn rejects_nulls(condition: &AnalyzedExpr<'_>, i: TableInstanceId) -> bool {
+/// True if `condition` compares a column of instance `id`, and so is not true where that column is NULL.
+pub(crate) fn rejects_nulls(condition: &AnalyzedExpr<'_>, id: TableInstanceId) -> bool {
     use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
     let is_own = |operand: &Expr| {
         let first = match operand {
@@ -67,7 +67,7 @@ pub(crate) fn rejects_nulls(condition: &AnalyzedExpr<'_>, i: TableInstanceId) ->
         let mut own = condition
             .columns
             .iter()
-            .filter(|c| c.binding == Binding::Instance(i));
+            .filter(|c| c.binding == Binding::Instance(id));
         own.any(|c| {
             c.name
                 .first()

@@ -151,14 +151,14 @@ fn everything() -> Vec<TableFilter> {
 }
 
 /// The name filters on an instance, if it is an information_schema table that describes objects.
-fn table_filter(a: &Analysis<'_>, i: TableInstanceId) -> Option<TableFilter> {
-    let Relation::InformationSchema(Some(o)) = &a.instances[i].relation else {
+fn table_filter(analysis: &Analysis<'_>, id: TableInstanceId) -> Option<TableFilter> {
+    let Relation::InformationSchema(Some(o)) = &analysis.instances[id].relation else {
         return None;
     };
-    let points = |k: usize| match a.constraints.columns.get(&(i, k)) {
+    let points = |k: usize| match analysis.constraints.columns.get(&(id, k)) {
         Some(Domain::Points(p)) => Some(p.clone()),
         _ => {
-            let keys = a.constraints.tuples.get(&i)?;
+            let keys = analysis.constraints.tuples.get(&id)?;
             keys.iter().map(|key| key.get(k).copied()).collect()
         }
     };

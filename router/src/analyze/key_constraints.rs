@@ -98,19 +98,19 @@ impl KeyConstraints {
         }
     }
 
-    /// The possible whole keys of instance `i`, whose key has `width` columns; `None` if unknown.
+    /// The possible whole keys of instance `id`, whose key has `width` columns; `None` if unknown.
     pub fn points(
         &self,
-        i: TableInstanceId,
+        id: TableInstanceId,
         width: usize,
     ) -> Option<Vec<SmallVec<[ValueSource; 2]>>> {
-        if let Some(t) = self.tuples.get(&i) {
+        if let Some(t) = self.tuples.get(&id) {
             budget::spend(t.len());
             return Some(t.clone());
         }
         let mut out: Vec<SmallVec<[ValueSource; 2]>> = vec![SmallVec::new()];
         for k in 0..width {
-            let Some(Domain::Points(values)) = self.columns.get(&(i, k)) else {
+            let Some(Domain::Points(values)) = self.columns.get(&(id, k)) else {
                 return None;
             };
             if out.len() * values.len() > POINTS_MAX {

@@ -12,9 +12,9 @@ use sqlparser::ast::{BinaryOperator, DateTimeField, Expr};
 /// Locates a literal or a parameter.
 type SourceOf = fn(&[Token], &Expr) -> Option<ValueSource>;
 
-/// The position of `e`, if it is a call such as `UNHEX(x)`.
-pub(super) fn decode_call(text: &[u8], tokens: &[Token], e: &Expr) -> Option<DecodeCallSite> {
-    let name = match e {
+/// The position of `expr`, if it is a call such as `UNHEX(x)`.
+pub(super) fn decode_call(text: &[u8], tokens: &[Token], expr: &Expr) -> Option<DecodeCallSite> {
+    let name = match expr {
         Expr::Nested(inner) => return decode_call(text, tokens, inner),
         Expr::Function(f) => builtin_name(f)?,
         _ => return None,
@@ -28,9 +28,9 @@ pub(super) fn decode_call(text: &[u8], tokens: &[Token], e: &Expr) -> Option<Dec
     })
 }
 
-/// Describes `e`, if it is the current time or date with at most one interval added or subtracted.
-pub(super) fn clock_value(tokens: &[Token], e: &Expr, source: SourceOf) -> Option<ClockValue> {
-    let (base, interval, sign) = match e {
+/// Describes `expr`, if it is the current time or date with at most one interval added or subtracted.
+pub(super) fn clock_value(tokens: &[Token], expr: &Expr, source: SourceOf) -> Option<ClockValue> {
+    let (base, interval, sign) = match expr {
         Expr::Nested(inner) => return clock_value(tokens, inner, source),
         Expr::BinaryOp { left, op, right } => match op {
             BinaryOperator::Plus => (&**left, &**right, 1),

@@ -60,8 +60,12 @@ impl<'a> Analysis<'a> {
             .filter(|_| self.preserves_rows(block, i))
     }
 
-    /// The LIMIT of a block that does not combine rows, if it is ordered by columns of instance `i` only.
-    pub(crate) fn limit_of(&self, block: &Block<'a>, i: TableInstanceId) -> Option<LimitPushdown> {
+    /// The LIMIT of a block that does not combine rows, if it is ordered by columns of instance `table_instance_id` only.
+    pub(crate) fn limit_of(
+        &self,
+        block: &Block<'a>,
+        table_instance_id: TableInstanceId,
+    ) -> Option<LimitPushdown> {
         let is_ungrouped = block.group_by.is_empty()
             && block.having.is_empty()
             && !block.is_distinct()
@@ -86,10 +90,12 @@ impl<'a> Analysis<'a> {
             Some(expression) => source(self.tokens, expression.expr).map(Some),
             None => Some(None),
         };
-        let order = order.iter().map(|item| self.sorted_by(block, i, item));
+        let order = order
+            .iter()
+            .map(|item| self.sorted_by(block, table_instance_id, item));
         let order: Vec<(String, bool)> = order.collect::<Option<_>>()?;
         let is_sorted_by = |column: &String| order.iter().any(|(c, _)| c == column);
-        let table = self.instances[i].table();
+        let table = self.instances[table_instance_id].table();
         let primary = table.and_then(|t| primary_key(&t.definition));
         let mut sorting = order
             .iter()
@@ -103,8 +109,8 @@ impl<'a> Analysis<'a> {
         })
     }
 
-    /// True if each row of `i` that satisfies its pushed predicates yields at least one row of the block.
-    fn preserves_rows(&self, block: &Block<'a>, i: TableInstanceId) -> bool {
+    /// True if each row of `id` that satisfies its pushed predicates yields at least one row of the block.
+    fn preserves_rows(&self, block: &Block<'a>, id: TableInstanceId) -> bool {
         let [item] = &block.from[..] else {
             return false;
         };
@@ -114,8 +120,8 @@ impl<'a> Analysis<'a> {
         {
             preserved = &join.left;
         }
-        matches!(preserved, FromItem::Instance(first) if *first == i)
-            && self.pushdown_predicates(i).len() == block.conditions.len()
+        matches!(preserved, FromItem::Instance(first) if *first == id)
+            && self.pushdown_predicates(id).len() == block.conditions.len()
     }
 
     /// True if a block's query is the operand of EXISTS.
@@ -126,19 +132,19 @@ impl<'a> Analysis<'a> {
         outline.is_some_and(|(outline, at)| outline.is_word(at, &["EXISTS"]))
     }
 
-    /// The column of `i` that an ORDER BY item refers to, with true for DESC.
+    /// The column of `id` that an ORDER BY item refers to, with true for DESC.
     fn sorted_by(
         &self,
         block: &Block<'a>,
-        i: TableInstanceId,
+        id: TableInstanceId,
         item: &OrderItem<'a>,
     ) -> Option<(String, bool)> {
         let named = block.resolved(&item.value)?.plain_column()?;
-        let table = self.instances[i].table().filter(|t| !t.is_view())?;
+        let table = self.instances[id].table().filter(|t| !t.is_view())?;
         let column = table.definition.column(&named.name.last()?.value)?;
         // The compared prefix of a long value depends on the session and on the server's plan.
         let is_long = ["text", "blob", "json"].map(|t| column.base_type().ends_with(t));
-        let fits = named.binding == Binding::Instance(i) && !is_long.contains(&true);
+        let fits = named.binding == Binding::Instance(id) && !is_long.contains(&true);
         fits.then(|| (column.name.clone(), item.is_descending))
     }
 }

@@ -45,12 +45,12 @@ pub(super) struct FilterConditions<'s, 'a> {
 
 impl<'a> Analysis<'a> {
     /// The predicates that can be pushed down to an instance; empty if the statement may have been misparsed.
-    pub(crate) fn pushdown_predicates(&self, i: TableInstanceId) -> Vec<PushdownPredicate> {
+    pub(crate) fn pushdown_predicates(&self, id: TableInstanceId) -> Vec<PushdownPredicate> {
         if self.doubt.is_some() || !self.is_understood {
             return Vec::new();
         }
-        let all = self.filter_conditions(i).expressions.into_iter();
-        all.filter_map(|p| self.pushdown_predicate(i, p)).collect()
+        let all = self.filter_conditions(id).expressions.into_iter();
+        all.filter_map(|p| self.pushdown_predicate(id, p)).collect()
     }
 
     /// The first ORDER BY item of the statement that is the relevance of a full-text search in one table,
@@ -77,15 +77,15 @@ impl<'a> Analysis<'a> {
         Some((i, predicate))
     }
 
-    /// The token ranges and names of an expression's columns; `None` unless all belong to instance `i`.
+    /// The token ranges and names of an expression's columns; `None` unless all belong to instance `id`.
     fn columns_of<'c>(
         &self,
-        i: TableInstanceId,
+        id: TableInstanceId,
         references: impl Iterator<Item = &'c ColumnRef<'c>>,
     ) -> Option<Vec<(TokenRange, String)>> {
         let mut columns = Vec::new();
         for column in references.filter(|c| !self.is_unit(c)) {
-            if column.binding != Binding::Instance(i) {
+            if column.binding != Binding::Instance(id) {
                 return None;
             }
             columns.push((column.tokens?, column.name.last()?.value.clone()));
@@ -94,13 +94,13 @@ impl<'a> Analysis<'a> {
         Some(columns)
     }
 
-    pub(super) fn filter_conditions(&self, i: TableInstanceId) -> FilterConditions<'_, 'a> {
-        let block = &self.blocks[self.instances[i].block];
+    pub(super) fn filter_conditions(&self, id: TableInstanceId) -> FilterConditions<'_, 'a> {
+        let block = &self.blocks[self.instances[id].block];
         let mut joins = Vec::new();
         let is_on_nullable_side = block
             .from
             .iter()
-            .find_map(|item| collect_filtering_joins(item, i, &mut joins));
+            .find_map(|item| collect_filtering_joins(item, id, &mut joins));
         let mut expressions: Vec<_> = joins.iter().flat_map(|join| &join.on).collect();
         // WHERE also sees the NULL-extended rows of an outer join.
         if is_on_nullable_side == Some(false) {
@@ -116,16 +116,16 @@ impl<'a> Analysis<'a> {
         !from.any(|item| collect_filtering_joins(item, i, &mut Vec::new()) == Some(false))
     }
 
-    /// A part of a condition, if it only compares columns of instance `i` with values of their types.
+    /// A part of a condition, if it only compares columns of instance `id` with values of their types.
     pub(super) fn typed_predicate(
         &self,
-        i: TableInstanceId,
+        id: TableInstanceId,
         condition: &AnalyzedExpr<'_>,
         (part, tokens): (&Expr, TokenRange),
     ) -> Option<PushdownPredicate> {
         let is_inside = |c: &&ColumnRef<'_>| c.tokens.is_none_or(|own| tokens.holds(own));
-        let columns = self.columns_of(i, condition.columns.iter().filter(is_inside))?;
-        let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
+        let columns = self.columns_of(id, condition.columns.iter().filter(is_inside))?;
+        let table = self.instances[id].table().filter(|_| !columns.is_empty())?;
         let mut kinds = TypeChecker::new(&table.definition, self.tokens);
         kinds.predicate(part)?;
         Some(PushdownPredicate {
@@ -139,7 +139,7 @@ impl<'a> Analysis<'a> {
 
     fn pushdown_predicate(
         &self,
-        i: TableInstanceId,
+        id: TableInstanceId,
         expression: &AnalyzedExpr<'_>,
     ) -> Option<PushdownPredicate> {
         let tokens = expression.tokens?;
@@ -149,8 +149,8 @@ impl<'a> Analysis<'a> {
         if !is_self_contained {
             return None;
         }
-        let columns = self.columns_of(i, expression.columns.iter())?;
-        let table = self.instances[i].table().filter(|_| !columns.is_empty())?;
+        let columns = self.columns_of(id, expression.columns.iter())?;
+        let table = self.instances[id].table().filter(|_| !columns.is_empty())?;
         let mut kinds = TypeChecker::new(&table.definition, self.tokens);
         let values = kinds.predicate(expression.expr).map(|()| kinds.values);
         let is_row_local = self.is_row_local(expression, table);
@@ -167,22 +167,22 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// Appends the joins of `item` whose conditions filter instance `i`. Returns `None` if `i` is not in `item`,
+/// Appends the joins of `item` whose conditions filter instance `id`. Returns `None` if `id` is not in `item`,
 /// else whether it is on the nullable side of an outer join.
 fn collect_filtering_joins<'s, 'a>(
     item: &'s FromItem<'a>,
-    i: TableInstanceId,
+    id: TableInstanceId,
     out: &mut Vec<&'s Join<'a>>,
 ) -> Option<bool> {
     match item {
-        FromItem::Instance(own) => (*own == i).then_some(false),
+        FromItem::Instance(own) => (*own == id).then_some(false),
         FromItem::Unknown => None,
         FromItem::Join(join) => {
-            let left = collect_filtering_joins(&join.left, i, out);
+            let left = collect_filtering_joins(&join.left, id, out);
             let is_left = left.is_some();
             let below = match left {
                 Some(below) => below,
-                None => collect_filtering_joins(&join.right, i, out)?,
+                None => collect_filtering_joins(&join.right, id, out)?,
             };
             let (restricts, nulls) = match join.kind {
                 JoinKind::Inner | JoinKind::Straight => (true, false),

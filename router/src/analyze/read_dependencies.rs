@@ -159,11 +159,11 @@ fn equalities(text: &[u8], condition: &[Token]) -> Vec<(String, Token)> {
     }
 
     /// Consumes `[[database.]table.]column = value`.
-    fn equality(c: &mut Cursor<'_>) -> Option<(String, Token)> {
-        let column = c.column_name()?;
-        c.expect_op(Op::Eq)?;
-        c.eat_op(Op::Minus);
-        let value = c.next()?;
+    fn equality(cursor: &mut Cursor<'_>) -> Option<(String, Token)> {
+        let column = cursor.column_name()?;
+        cursor.expect_op(Op::Eq)?;
+        cursor.eat_op(Op::Minus);
+        let value = cursor.next()?;
         (value.is_literal() || value.kind == TokenKind::Param).then_some((column, value))
     }
     Vec::new()

@@ -78,16 +78,16 @@ impl<'a> Builder<'a> {
         (Some(clauses), tail)
     }
 
-    pub(super) fn update(&mut self, u: &'a ast::Update) {
-        let id = self.open(BlockKind::Update(u), None);
+    pub(super) fn update(&mut self, update: &'a ast::Update) {
+        let id = self.open(BlockKind::Update(update), None);
         self.depth += 1;
         let (clauses, tail) = self.dml_clauses();
         let c = clauses.unwrap_or_default();
         // The tables of an UPDATE occupy the position of a select list.
-        let derived = self.from(id, std::slice::from_ref(&u.table), content(c.items));
+        let derived = self.from(id, std::slice::from_ref(&update.table), content(c.items));
         self.analyze_from_queries(id, &derived);
-        let ranges = self.ranges(content(c.set), u.assignments.len());
-        for (a, tokens) in u.assignments.iter().zip(ranges) {
+        let ranges = self.ranges(content(c.set), update.assignments.len());
+        for (a, tokens) in update.assignments.iter().zip(ranges) {
             let AssignmentTarget::ColumnName(name) = &a.target else {
                 self.unsupported("multi-column assignments");
                 continue;
@@ -104,25 +104,29 @@ impl<'a> Builder<'a> {
                 tokens,
             });
         }
-        if u.from.is_some() || u.output.is_some() || u.or.is_some() {
+        if update.from.is_some() || update.output.is_some() || update.or.is_some() {
             self.unsupported("a clause of this UPDATE");
         }
         self.dml_tail(
             id,
-            u.selection.as_ref(),
+            update.selection.as_ref(),
             clauses,
             &tail,
-            (&u.order_by, u.limit.as_ref(), u.returning.as_ref()),
+            (
+                &update.order_by,
+                update.limit.as_ref(),
+                update.returning.as_ref(),
+            ),
         );
     }
 
-    pub(super) fn delete(&mut self, d: &'a ast::Delete) {
-        let id = self.open(BlockKind::Delete(d), None);
+    pub(super) fn delete(&mut self, delete: &'a ast::Delete) {
+        let id = self.open(BlockKind::Delete(delete), None);
         self.depth += 1;
         let (clauses, tail) = self.dml_clauses();
         let c = clauses.unwrap_or_default();
-        let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &d.from;
-        let derived = match &d.using {
+        let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
+        let derived = match &delete.using {
             Some(using) => {
                 // With USING, FROM lists only names of tables that USING declares.
                 let is_name = |t: &&ast::TableWithJoins| {
@@ -134,15 +138,19 @@ impl<'a> Builder<'a> {
             None => self.from(id, from, content(c.from)),
         };
         self.analyze_from_queries(id, &derived);
-        if d.output.is_some() {
+        if delete.output.is_some() {
             self.unsupported("a clause of this DELETE");
         }
         self.dml_tail(
             id,
-            d.selection.as_ref(),
+            delete.selection.as_ref(),
             clauses,
             &tail,
-            (&d.order_by, d.limit.as_ref(), d.returning.as_ref()),
+            (
+                &delete.order_by,
+                delete.limit.as_ref(),
+                delete.returning.as_ref(),
+            ),
         );
     }
 
@@ -179,11 +187,11 @@ fn content(clause: Option<Clause>) -> Option<TokenRange> {
 }
 
 /// True if a wildcard has none of the options of other SQL dialects.
-fn is_plain(o: &ast::WildcardAdditionalOptions) -> bool {
-    o.opt_ilike.is_none()
-        && o.opt_exclude.is_none()
-        && o.opt_except.is_none()
-        && o.opt_replace.is_none()
-        && o.opt_rename.is_none()
-        && o.opt_alias.is_none()
+fn is_plain(options: &ast::WildcardAdditionalOptions) -> bool {
+    options.opt_ilike.is_none()
+        && options.opt_exclude.is_none()
+        && options.opt_except.is_none()
+        && options.opt_replace.is_none()
+        && options.opt_rename.is_none()
+        && options.opt_alias.is_none()
 }

@@ -174,7 +174,7 @@ impl<'a> Analysis<'a> {
     fn scalar_semi_join(
         &self,
         expression: &AnalyzedExpr<'a>,
-        i: TableInstanceId,
+        id: TableInstanceId,
     ) -> Option<SemiJoin> {
         let ((Expr::Subquery(_), column) | (column, Expr::Subquery(_))) =
             operands(expression.expr)?
@@ -190,19 +190,19 @@ impl<'a> Analysis<'a> {
             block.instances.len() == 1 && self.instances[inner.0].table().is_some();
         let semi_join = self
             .semi_join((inner, outer))
-            .filter(|_| outer.0 == i && is_of_one_table && !block.has_rollup)?;
+            .filter(|_| outer.0 == id && is_of_one_table && !block.has_rollup)?;
         Some(SemiJoin {
             is_scalar: true,
             ..semi_join
         })
     }
 
-    /// The pair implied by `i.column IN (SELECT ...)`: subquery rows whose values do not occur in `i` are
+    /// The pair implied by `i.column IN (SELECT ...)`: subquery rows whose values do not occur in `id` are
     /// irrelevant.
     fn in_subquery_pair(
         &self,
         expression: &AnalyzedExpr<'a>,
-        i: TableInstanceId,
+        id: TableInstanceId,
     ) -> Option<(InstanceColumn<'a>, InstanceColumn<'a>)> {
         let (Expr::InSubquery { expr, negated, .. }, [query]) =
             (expression.expr, &expression.queries[..])
@@ -215,7 +215,7 @@ impl<'a> Analysis<'a> {
         // row.
         let is_never_null = |column| self.stored_column(column).is_some_and(|c| !c.nullable);
         let holds = !negated || is_never_null(outer) && is_never_null(inner);
-        (holds && outer.0 == i && self.is_partitioned_by(*query, inner)).then_some((outer, inner))
+        (holds && outer.0 == id && self.is_partitioned_by(*query, inner)).then_some((outer, inner))
     }
 
     /// The pairs (inner, outer) of the equalities that every row of a subquery satisfies.
@@ -285,8 +285,8 @@ impl<'a> Analysis<'a> {
 }
 
 /// The operands of `=`.
-pub(crate) fn operands(e: &Expr) -> Option<(&Expr, &Expr)> {
-    match e {
+pub(crate) fn operands(expr: &Expr) -> Option<(&Expr, &Expr)> {
+    match expr {
         Expr::BinaryOp {
             left,
             op: BinaryOperator::Eq,

@@ -98,11 +98,11 @@ impl Analysis<'_> {
 }
 
 impl<'s, 'a> LocalityChecker<'s, 'a> {
-    fn new(a: &'s Analysis<'a>) -> Self {
-        let known = DistributionCache::new(a.queries.len());
-        let out = Self { a, known };
+    fn new(analysis: &'s Analysis<'a>) -> Self {
+        let known = DistributionCache::new(analysis.queries.len());
+        let out = Self { a: analysis, known };
         // A CTE references earlier ones; visiting them in order keeps the recursion shallow.
-        for (id, query) in a.queries.iter().enumerate() {
+        for (id, query) in analysis.queries.iter().enumerate() {
             if matches!(query.position, QueryPosition::With(_)) {
                 out.query(id);
             }

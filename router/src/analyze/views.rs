@@ -62,8 +62,12 @@ pub(crate) fn analyzed<T>(
     read(&a)
 }
 
-fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Option<Vec<KeyColumn>> {
-    let block = a.blocks.first()?;
+fn shown_key(
+    analysis: &Analysis<'_>,
+    view: &TableDefinition,
+    like: &Sharding,
+) -> Option<Vec<KeyColumn>> {
+    let block = analysis.blocks.first()?;
     let shown = |i: usize, column: &str| {
         let mut items = block.items.iter().zip(&view.columns);
         items.find_map(|(item, shown)| {
@@ -72,9 +76,12 @@ fn shown_key(a: &Analysis<'_>, view: &TableDefinition, like: &Sharding) -> Optio
             (same && c.binding == Binding::Instance(i)).then_some(&shown.name)
         })
     };
-    a.sharded().into_iter().find_map(|i| {
-        let own = a.instances[i].sharding()?;
-        if own.group.id != like.group.id || a.instances[i].block != 0 || a.is_on_nullable_side(i) {
+    analysis.sharded().into_iter().find_map(|i| {
+        let own = analysis.instances[i].sharding()?;
+        if own.group.id != like.group.id
+            || analysis.instances[i].block != 0
+            || analysis.is_on_nullable_side(i)
+        {
             return None;
         }
         let key = own.key.iter().map(|k| {

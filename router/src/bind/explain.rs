@@ -77,19 +77,19 @@ impl<'a> Explanation<'a> {
         }
     }
 
-    fn query(&mut self, f: &'a QueryPlan) {
+    fn query(&mut self, query: &'a QueryPlan) {
         let cx = self.cx;
-        let operator = f.route(&cx);
-        self.query = Some(f);
+        let operator = query.route(&cx);
+        self.query = Some(query);
         let kind = operator.as_ref().map_or("refuse", |o| o.properties().name);
         self.put("kind", kind);
-        self.put("access", access(f.access));
-        self.tables(&f.tables);
+        self.put("access", access(query.access));
+        self.tables(&query.tables);
         match &operator {
             Ok(operator) => self.walk(operator.node(), &[]),
             Err(refusal) => self.error(refusal),
         }
-        remarks(f, &cx, operator.is_ok(), self);
+        remarks(query, &cx, operator.is_ok(), self);
     }
 
     /// Adds the details of an operator, and its children one level deeper.
@@ -212,17 +212,17 @@ fn listing(list: &ListPlan, catalog: &Catalog, out: &mut Explanation<'_>) {
     }
 }
 
-fn insert<'a>(p: &'a InsertPlan, cx: &RouteContext<'_>, out: &mut Explanation<'a>) {
-    if let Some(staged) = p.staged_for_keys(&cx.args) {
+fn insert<'a>(plan: &'a InsertPlan, cx: &RouteContext<'_>, out: &mut Explanation<'a>) {
+    if let Some(staged) = plan.staged_for_keys(&cx.args) {
         return out.query(staged);
     }
     out.put("kind", "insert");
-    out.tables(std::slice::from_ref(&p.table.name));
-    let ids = match p.row_ids(&cx.args, false) {
+    out.tables(std::slice::from_ref(&plan.table.name));
+    let ids = match plan.row_ids(&cx.args, false) {
         Err(r) => return out.error(&r),
         Ok(ids) => ids,
     };
-    match p.global_values(&cx.args, &ids) {
+    match plan.global_values(&cx.args, &ids) {
         Err(r) => return out.error(&r),
         Ok(InsertKeys::Local) => {}
         Ok(InsertKeys::Known(global, _)) => {
@@ -233,14 +233,18 @@ fn insert<'a>(p: &'a InsertPlan, cx: &RouteContext<'_>, out: &mut Explanation<'a
             return out.query(staged);
         }
     }
-    let id = p.table.auto_increment.as_ref().zip(p.table.sharding());
+    let id = plan
+        .table
+        .auto_increment
+        .as_ref()
+        .zip(plan.table.sharding());
     if ids.generate > 0 && id.is_some_and(|(id, s)| s.key_index(&id.column).is_some()) {
         // Ids are generated at execution, and they may determine the shards.
-        out.put("rows", p.row_count().to_string());
+        out.put("rows", plan.row_count().to_string());
         return out.put("shards", "determined by the ids generated at execution");
     }
     let generated: Vec<u64> = (1..=ids.generate).collect();
-    let route = match p.route(cx, &ids, &generated) {
+    let route = match plan.route(cx, &ids, &generated) {
         Err(r) => return out.error(&r),
         Ok(route) => route,
     };
@@ -263,26 +267,26 @@ fn insert<'a>(p: &'a InsertPlan, cx: &RouteContext<'_>, out: &mut Explanation<'a
 }
 
 /// Appends the lines that apply to every operator. `runs` is false if the statement is refused.
-fn remarks(f: &QueryPlan, cx: &RouteContext<'_>, runs: bool, out: &mut Explanation<'_>) {
-    if !runs && f.flags.stored_code {
+fn remarks(query: &QueryPlan, cx: &RouteContext<'_>, runs: bool, out: &mut Explanation<'_>) {
+    if !runs && query.flags.stored_code {
         let allowed = "its stored functions depend only on their arguments";
         out.put("unless", allowed);
     }
-    let edits = f.schema_edits(cx.catalog, &cx.args);
+    let edits = query.schema_edits(cx.catalog, &cx.args);
     if runs && edits.iter().any(|edit| !edit.sized.is_empty()) {
         out.put("sizes", "summed across shards for sharded tables");
     }
-    if f.flags.uses_session_values() && runs {
+    if query.flags.uses_session_values() && runs {
         out.put("sql", "session functions are replaced by their values");
     }
-    if let Some(pin) = f.pin {
+    if let Some(pin) = query.pin {
         out.put("connection", pinned(pin));
     }
     if let Target::Keyed {
         obstacle: Some(why),
         ..
-    } = &f.target
-        && f.cross_shard.is_none()
+    } = &query.target
+        && query.cross_shard.is_none()
     {
         out.put("single shard only", why.to_string());
     }

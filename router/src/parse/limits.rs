@@ -55,7 +55,10 @@ pub fn check_pattern(pattern: &[u8]) -> Result<(), SqlError> {
 }
 
 /// Checks the patterns of SHOW and DESCRIBE, also in stored programs and after SET STATEMENT.
-pub(crate) fn check_patterns(mut c: Cursor<'_>, statement: &Statement) -> Result<(), SqlError> {
+pub(crate) fn check_patterns(
+    mut cursor: Cursor<'_>,
+    statement: &Statement,
+) -> Result<(), SqlError> {
     if matches!(
         statement,
         Statement::Query | Statement::Insert(_) | Statement::Update | Statement::Delete
@@ -63,33 +66,34 @@ pub(crate) fn check_patterns(mut c: Cursor<'_>, statement: &Statement) -> Result
         return Ok(());
     }
     let mut is_in_show = false;
-    while c.peek().is_some() {
-        is_in_show = c.is_word("SHOW") || is_in_show && !c.is_op(Op::Semicolon);
-        let pattern = if is_in_show && c.is_word("LIKE") {
-            c.peek_at(1)
+    while cursor.peek().is_some() {
+        is_in_show = cursor.is_word("SHOW") || is_in_show && !cursor.is_op(Op::Semicolon);
+        let pattern = if is_in_show && cursor.is_word("LIKE") {
+            cursor.peek_at(1)
         } else {
-            describe_pattern(c)
+            describe_pattern(cursor)
         };
         if let Some(pattern) = pattern {
-            check_pattern(c.bytes(pattern))?;
+            check_pattern(cursor.bytes(pattern))?;
         }
-        c.index += 1;
+        cursor.index += 1;
     }
     Ok(())
 }
 
 /// Returns the last token of `DESCRIBE table pattern`, if that starts at the cursor.
-fn describe_pattern(mut c: Cursor<'_>) -> Option<Token> {
-    c.eat_one(&["DESCRIBE", "DESC", "EXPLAIN"])?;
-    if c.is_word("SELECT") || c.is_word("SEPARATOR") {
+fn describe_pattern(mut cursor: Cursor<'_>) -> Option<Token> {
+    cursor.eat_one(&["DESCRIBE", "DESC", "EXPLAIN"])?;
+    if cursor.is_word("SELECT") || cursor.is_word("SEPARATOR") {
         return None;
     }
-    c.eat_op(Op::Dot);
+    cursor.eat_op(Op::Dot);
     // The name is not decoded: it may be in another character set.
-    c.next()
+    cursor
+        .next()
         .filter(|t| matches!(t.kind, TokenKind::Word | TokenKind::QuotedName))?;
-    if c.eat_op(Op::Dot) {
-        c.next();
+    if cursor.eat_op(Op::Dot) {
+        cursor.next();
     }
-    c.peek()
+    cursor.peek()
 }

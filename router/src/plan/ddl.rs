@@ -150,18 +150,18 @@ impl Planner<'_> {
         }
     }
 
-    fn create_table(&self, t: &CreateTable) -> Option<JobStep> {
-        let name = self.ctx.full_name(&t.table)?;
+    fn create_table(&self, table: &CreateTable) -> Option<JobStep> {
+        let name = self.ctx.full_name(&table.table)?;
         let catalog = self.ctx.catalog;
         let has_pending_rule = catalog.rules.contains_key(&name);
-        let shards = match (&t.like, &t.rule) {
-            _ if t.temporary => return None,
+        let shards = match (&table.like, &table.rule) {
+            _ if table.temporary => return None,
             (_, Some(rule)) => shards_by(catalog, Some(rule), &name)?,
             (_, None) if has_pending_rule => catalog.native_shards(),
             (Some(like), None) => shards_of(catalog, self.ctx.table(like)?),
             (None, None) => shards_by(catalog, None, &name)?,
         };
-        let sql = self.text_without(t.clause.as_ref());
+        let sql = self.text_without(table.clause.as_ref());
         Some(JobStep {
             objects: vec![name],
             shards,

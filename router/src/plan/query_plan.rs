@@ -144,8 +144,8 @@ pub struct ImpossibleConditions(pub(crate) Vec<ImpossibleCondition>);
 
 impl ImpossibleConditions {
     /// Collects the conditions of a statement; `None` if there are none.
-    pub(super) fn of(a: &Analysis<'_>, flags: StatementFlags) -> Option<Box<Self>> {
-        let all = ImpossibleCondition::of(a, flags);
+    pub(super) fn of(analysis: &Analysis<'_>, flags: StatementFlags) -> Option<Box<Self>> {
+        let all = ImpossibleCondition::of(analysis, flags);
         (!all.is_empty()).then(|| Box::new(Self(all)))
     }
 }
@@ -197,13 +197,13 @@ impl QueryPlan {
 
 impl KeyedTable {
     /// The key conditions of a table instance; `None` if the table is not sharded.
-    pub(crate) fn of(a: &Analysis<'_>, i: TableInstanceId) -> Option<Self> {
-        a.instances[i].sharding()?;
+    pub(crate) fn of(analysis: &Analysis<'_>, id: TableInstanceId) -> Option<Self> {
+        analysis.instances[id].sharding()?;
         Some(Self {
-            table: a.instances[i].table()?.clone(),
-            points: a.constraints.points(i, a.key_width(i)),
-            bounds: a.constraints.bounds(i),
-            has_row_list: a.constraints.has_row_list,
+            table: analysis.instances[id].table()?.clone(),
+            points: analysis.constraints.points(id, analysis.key_width(id)),
+            bounds: analysis.constraints.bounds(id),
+            has_row_list: analysis.constraints.has_row_list,
         })
     }
 

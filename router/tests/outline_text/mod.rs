@@ -7,21 +7,21 @@ use sql::TokenRange;
 use std::fmt::Write;
 
 /// Renders the queries and blocks of an analysis, one element per line.
-pub(crate) fn outline_text(a: &Analysis<'_>, text: &str) -> String {
+pub(crate) fn outline_text(analysis: &Analysis<'_>, text: &str) -> String {
     let mut out = Text {
-        a,
+        a: analysis,
         text,
         out: String::new(),
     };
-    for (id, block) in a.blocks.iter().enumerate() {
+    for (id, block) in analysis.blocks.iter().enumerate() {
         if block.query.is_none() {
             out.block(id, 0);
         }
     }
-    for id in 0..a.queries.len() {
+    for id in 0..analysis.queries.len() {
         out.query(id);
     }
-    if let Some(r) = &a.refusal {
+    if let Some(r) = &analysis.refusal {
         out.line(0, &format!("refused: {r}"));
     }
     out.out

@@ -101,9 +101,9 @@ pub fn converts_alike(from: &Column, to: &Column) -> bool {
 
 /// Returns the value that ALTER TABLE gives a new NOT NULL column without a default, as SQL; `None` if that
 /// depends on the server.
-pub fn implicit_default(c: &Column) -> Option<&'static str> {
-    match c.base_type() {
-        _ if is_integer(c) => Some("0"),
+pub fn implicit_default(column: &Column) -> Option<&'static str> {
+    match column.base_type() {
+        _ if is_integer(column) => Some("0"),
         "decimal" | "float" | "double" | "bit" => Some("0"),
         "char" | "varchar" | "binary" | "varbinary" | "set" => Some("''"),
         base if base.ends_with("text") || base.ends_with("blob") => Some("''"),

@@ -77,32 +77,32 @@ fn columns(table: &TableDefinition) -> Named<'_> {
     list.map(|c| (c.name.as_str(), column_text(c))).collect()
 }
 
-fn column_text(c: &Column) -> String {
-    let mut out = c.data_type.clone();
+fn column_text(column: &Column) -> String {
+    let mut out = column.data_type.clone();
     let mut word = |w: &str| {
         out.push(' ');
         out.push_str(w);
     };
-    if !c.collation.is_empty() {
-        word(&c.collation);
+    if !column.collation.is_empty() {
+        word(&column.collation);
     }
-    if let Some(g) = &c.generated {
+    if let Some(g) = &column.generated {
         let kind = if g.stored { "stored" } else { "virtual" };
         word(&format!("as ({}) {kind}", g.expression));
     }
-    if !c.nullable {
+    if !column.nullable {
         word("not null");
     }
-    if let Some(d) = &c.default {
+    if let Some(d) = &column.default {
         word(&format!("default {d}"));
     }
-    if let Some(e) = &c.on_update {
+    if let Some(e) = &column.on_update {
         word(&format!("on update {e}"));
     }
-    if c.invisible {
+    if column.invisible {
         word("invisible");
     }
-    if c.auto_increment {
+    if column.auto_increment {
         word("auto_increment");
     }
     out

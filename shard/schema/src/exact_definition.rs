@@ -121,13 +121,14 @@ pub async fn with_exact_literals(
 
 /// Finds the literals of a column that may be inexact. Returns each token index with the expression that
 /// stores the real value in an INSERT.
-fn suspect_literals(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, String)> {
-    let is = |word| d.is_word(item.start + 1, word);
-    let is_literal = |at: &usize| matches!(d.tokens[*at].kind, TokenKind::Str | TokenKind::Hex);
-    let has_placeholder = |at: usize| d.slice(at..at + 1).contains('?');
+fn suspect_literals(definition: &Definition<'_>, item: Range<usize>) -> Vec<(usize, String)> {
+    let is = |word| definition.is_word(item.start + 1, word);
+    let is_literal =
+        |at: &usize| matches!(definition.tokens[*at].kind, TokenKind::Str | TokenKind::Hex);
+    let has_placeholder = |at: usize| definition.slice(at..at + 1).contains('?');
     let mut out = Vec::new();
     if is("ENUM") || is("SET") {
-        let is_inside = |at: &usize| d.tokens[*at].kind != TokenKind::Op(Op::RParen);
+        let is_inside = |at: &usize| definition.tokens[*at].kind != TokenKind::Op(Op::RParen);
         let members = item.clone().take_while(is_inside).filter(is_literal);
         for (n, at) in members.enumerate().filter(|(_, at)| has_placeholder(*at)) {
             let number = if is("SET") {
@@ -141,7 +142,9 @@ fn suspect_literals(d: &Definition<'_>, item: Range<usize>) -> Vec<(usize, Strin
         // The default of a TEXT column is an expression and is shown as one.
         return out;
     }
-    let default = item.skip(1).find(|at| d.is_word(at - 1, "DEFAULT"));
+    let default = item
+        .skip(1)
+        .find(|at| definition.is_word(at - 1, "DEFAULT"));
     let default = default.filter(|at| is_literal(at) && (has_placeholder(*at) || !out.is_empty()));
     out.extend(default.map(|at| (at, "DEFAULT".to_string())));
     out

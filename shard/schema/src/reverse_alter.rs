@@ -58,35 +58,35 @@ impl Parts {
     }
 }
 
-fn column(d: &Definition<'_>, item: Range<usize>) -> Option<Column> {
-    let find = |word| item.clone().find(|at| d.is_word(*at, word));
-    let is = |family: &&[&str]| family.iter().any(|t| d.is_word(item.start + 1, t));
+fn column(definition: &Definition<'_>, item: Range<usize>) -> Option<Column> {
+    let find = |word| item.clone().find(|at| definition.is_word(*at, word));
+    let is = |family: &&[&str]| family.iter().any(|t| definition.is_word(item.start + 1, t));
     let family = LOSSLESS_FAMILIES
         .iter()
         .position(is)
         .filter(|_| find("GENERATED").is_none());
-    let charset = find("CHARACTER").map(|at| d.slice(at..at + 3));
+    let charset = find("CHARACTER").map(|at| definition.slice(at..at + 3));
     let has_ids = find("AUTO_INCREMENT").is_some();
     Some(Column {
-        name: d.name(item.start)?,
+        name: definition.name(item.start)?,
         kind: family.map(|family| format!("{family} {charset:?} {has_ids}")),
-        text: d.slice(item),
+        text: definition.slice(item),
     })
 }
 
-fn key(d: &Definition<'_>, item: Range<usize>) -> Key {
+fn key(definition: &Definition<'_>, item: Range<usize>) -> Key {
     let at = item.start;
-    let named = |verb, at| Some(format!("DROP {verb} {}", quote_name(&d.name(at)?)));
+    let named = |verb, at| Some(format!("DROP {verb} {}", quote_name(&definition.name(at)?)));
     let drop = match () {
-        () if d.is_word(at, "PRIMARY") => Some("DROP PRIMARY KEY".to_string()),
-        () if d.is_word(at, "KEY") => named("KEY", at + 1),
-        () if d.is_word(at + 1, "KEY") => named("KEY", at + 2),
-        () if d.is_word(at + 2, "FOREIGN") => named("FOREIGN KEY", at + 1),
-        () if d.is_word(at + 2, "CHECK") => named("CONSTRAINT", at + 1),
+        () if definition.is_word(at, "PRIMARY") => Some("DROP PRIMARY KEY".to_string()),
+        () if definition.is_word(at, "KEY") => named("KEY", at + 1),
+        () if definition.is_word(at + 1, "KEY") => named("KEY", at + 2),
+        () if definition.is_word(at + 2, "FOREIGN") => named("FOREIGN KEY", at + 1),
+        () if definition.is_word(at + 2, "CHECK") => named("CONSTRAINT", at + 1),
         () => None,
     };
     Key {
-        text: d.slice(item),
+        text: definition.slice(item),
         drop,
     }
 }

@@ -147,8 +147,8 @@ fn function<'r>(
     }
 }
 
-pub(crate) fn bound_literal(v: &RuleValue) -> BoundLiteral {
-    match v {
+pub(crate) fn bound_literal(value: &RuleValue) -> BoundLiteral {
+    match value {
         RuleValue::Number(n) => BoundLiteral::Number(n.clone()),
         RuleValue::Text(t) => BoundLiteral::Text(t.clone()),
         RuleValue::Null => BoundLiteral::Null,

@@ -93,13 +93,13 @@ pub fn staging_table(
 
 /// Returns a column definition without AUTO_INCREMENT, and records the column in `out`.
 fn column(
-    d: &Definition<'_>,
+    definition: &Definition<'_>,
     item: &Range<usize>,
     name: &str,
     change: StagingMode,
     out: &mut StagingDefinition,
 ) -> Result<String, String> {
-    let is = |at: usize, word| at < item.end && d.is_word(at, word);
+    let is = |at: usize, word| at < item.end && definition.is_word(at, word);
     let mut text = String::new();
     let mut from = item.start;
     let mut is_computed = false;
@@ -108,7 +108,7 @@ fn column(
         if is(at, "GENERATED") && is(at + 3, "ROW") {
             return Err("it is system-versioned".to_string());
         }
-        if (is(at, "SET") || is(at, "CHARSET")) && d.is_lossy(at + 1) {
+        if (is(at, "SET") || is(at, "CHARSET")) && definition.is_lossy(at + 1) {
             return Err(
                 "a column's character set does not always round-trip through utf8mb4".to_string(),
             );
@@ -117,7 +117,7 @@ fn column(
         let drops = is(at, "AUTO_INCREMENT")
             || auto && change == StagingMode::Insert && (is(at, "NOT") || is(at, "NULL"));
         if drops {
-            text.push_str(&d.slice(from..at));
+            text.push_str(&definition.slice(from..at));
             // DEFAULT yields 0 for an AUTO_INCREMENT column, and an invisible column needs a default.
             text.push_str(if change == StagingMode::Insert {
                 " "
@@ -127,7 +127,7 @@ fn column(
             from = at + 1;
         }
     }
-    text.push_str(&d.slice(from..item.end));
+    text.push_str(&definition.slice(from..item.end));
     if auto {
         out.auto_increment = Some(name.to_string());
     }

@@ -134,9 +134,9 @@ pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMa
 }
 
 /// Returns the column type without a display width that has no effect, which MySQL no longer shows.
-fn without_width(c: &Column) -> String {
-    let kind = c.base_type();
-    let whole = &c.data_type;
+fn without_width(column: &Column) -> String {
+    let kind = column.base_type();
+    let whole = &column.data_type;
     let has_width = kind.ends_with("int") && !whole.contains("zerofill") || whole == "year(4)";
     match whole.split_once(')').filter(|_| has_width) {
         Some((_, rest)) => format!("{kind}{rest}"),
@@ -146,25 +146,25 @@ fn without_width(c: &Column) -> String {
 
 /// Describes a column in the same way for MySQL and MariaDB. Expressions are left out, because each server
 /// formats them differently.
-fn describe_column(c: &Column, collation: &str) -> String {
-    let mut words = match c.base_type() {
+fn describe_column(column: &Column, collation: &str) -> String {
+    let mut words = match column.base_type() {
         // MariaDB stores JSON as a string.
         "json" => vec!["longtext".to_string(), "utf8mb4_bin".to_string()],
-        _ => vec![without_width(c), normalize_collation(collation)],
+        _ => vec![without_width(column), normalize_collation(collation)],
     };
-    let stored = c.generated.as_ref().map(|g| g.stored);
+    let stored = column.generated.as_ref().map(|g| g.stored);
     let flags = [
-        (!c.nullable, "not null"),
-        (c.default.is_some(), "with a default"),
-        (c.on_update.is_some(), "set on update"),
+        (!column.nullable, "not null"),
+        (column.default.is_some(), "with a default"),
+        (column.on_update.is_some(), "set on update"),
         (stored == Some(true), "stored"),
         (stored == Some(false), "virtual"),
-        (c.invisible, "invisible"),
-        (c.auto_increment, "auto_increment"),
+        (column.invisible, "invisible"),
+        (column.auto_increment, "auto_increment"),
     ];
     words.extend(flags.iter().filter(|t| t.0).map(|t| t.1.to_string()));
     words.retain(|w| !w.is_empty());
-    format!("{} {}", c.name, words.join(" "))
+    format!("{} {}", column.name, words.join(" "))
 }
 
 /// Lists the differences between the source table and the table that the destination server created.

@@ -242,16 +242,17 @@ impl Slots {
         None
     }
 
-    fn choose_for(&mut self, purpose: Purpose, w: &mut Waiter) -> Option<Option<usize>> {
-        if w.sender.is_closed() {
+    fn choose_for(&mut self, purpose: Purpose, waiter: &mut Waiter) -> Option<Option<usize>> {
+        if waiter.sender.is_closed() {
             return None;
         }
-        self.choose(&w.profile, |fairness, now| {
-            let is_busy =
-                w.is_busy || w.deferred.is_some() || fairness.is_busy(w.profile.class, now);
+        self.choose(&waiter.profile, |fairness, now| {
+            let is_busy = waiter.is_busy
+                || waiter.deferred.is_some()
+                || fairness.is_busy(waiter.profile.class, now);
             purpose == Purpose::Exclusive
                 && is_busy
-                && !fairness.end_deferral(*w.deferred.get_or_insert(now), now)
+                && !fairness.end_deferral(*waiter.deferred.get_or_insert(now), now)
         })
     }
 

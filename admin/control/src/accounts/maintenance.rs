@@ -110,9 +110,9 @@ async fn ensure_accounts(
     cluster: &Cluster,
     catalog: &Catalog,
     name: &str,
-    h: ShardHandle,
+    handle: ShardHandle,
 ) {
-    let Some(manager) = h.manager.clone() else {
+    let Some(manager) = handle.manager.clone() else {
         return;
     };
     if let Err(error) = own.ensure(&manager, catalog, &*cluster.meta).await {
@@ -120,10 +120,11 @@ async fn ensure_accounts(
         return;
     }
     match own.login(&manager) {
-        Ok(login) if login.user == h.login.user && login.password == h.login.password => {}
+        Ok(login) if login.user == handle.login.user && login.password == handle.login.password => {
+        }
         Ok(login) => {
             tracing::info!(shard = name, account = %login.user, "switched to new accounts on the shard");
-            cluster.shards.renew(name, ShardHandle { login, ..h });
+            cluster.shards.renew(name, ShardHandle { login, ..handle });
         }
         Err(error) => tracing::debug!(
             shard = name,

@@ -29,11 +29,11 @@ pub(super) fn key_values(sharding: &Sharding, key: &str) -> Vec<BoundLiteral> {
 }
 
 pub(super) fn with_partition_on(
-    f: &Function,
+    function: &Function,
     partition: &str,
     to: ShardId,
 ) -> Result<Function, String> {
-    let mut f = f.clone();
+    let mut f = function.clone();
     let mut names = Vec::new();
     let mut found = false;
     let mut visit = |name: String, shard: &mut ShardId| {

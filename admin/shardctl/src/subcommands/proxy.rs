@@ -97,8 +97,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     }
 }
 
-fn state(p: &ProxyView) -> &'static str {
-    match (p.resharding_worker, p.draining) {
+fn state(proxy_view: &ProxyView) -> &'static str {
+    match (proxy_view.resharding_worker, proxy_view.draining) {
         (true, _) => "resharding worker",
         (false, true) => "drained",
         (false, false) => "serving",
@@ -135,12 +135,12 @@ const TABLE_COUNTERS: [&str; 5] = [
 ];
 
 /// Returns a counter, summed over its label values, or `None` if the proxy's version does not report it.
-fn count(p: &ProxyCounters, name: &str) -> Option<u64> {
+fn count(proxy_counters: &ProxyCounters, name: &str) -> Option<u64> {
     let has_label = |n: &str| {
         n.strip_prefix(name)
             .is_some_and(|rest| rest.starts_with('_'))
     };
-    let counts = p.counts.iter();
+    let counts = proxy_counters.counts.iter();
     let matching = counts.filter(|(n, _)| *n == name || has_label(n));
     matching.map(|(_, n)| *n).reduce(|a, b| a + b)
 }

@@ -21,20 +21,20 @@ pub(super) fn table_id(r: &mut Reader<'_>) -> Result<u64, Malformed> {
 }
 
 impl TableMap {
-    pub(super) fn read(mut r: Reader<'_>) -> Result<TableMap, Malformed> {
-        let table_id = table_id(&mut r)?;
-        r.u16("flags")?;
+    pub(super) fn read(mut reader: Reader<'_>) -> Result<TableMap, Malformed> {
+        let table_id = table_id(&mut reader)?;
+        reader.u16("flags")?;
         let mut name = || -> Result<Box<str>, Malformed> {
-            let len = r.u8("name length")?;
-            let name = r.bytes(len.into(), "name")?;
-            r.u8("name terminator")?;
+            let len = reader.u8("name length")?;
+            let name = reader.bytes(len.into(), "name")?;
+            reader.u8("name terminator")?;
             Ok(String::from_utf8_lossy(name).into())
         };
         let database = name()?;
         let table = name()?;
-        let count = r.lenenc("column count")? as usize;
-        let kinds = r.bytes(count, "column types")?;
-        let mut metadata = Reader::new(r.lenenc_bytes("column metadata")?);
+        let count = reader.lenenc("column count")? as usize;
+        let kinds = reader.bytes(count, "column types")?;
+        let mut metadata = Reader::new(reader.lenenc_bytes("column metadata")?);
         let columns = kinds.iter().map(|kind| Layout::read(*kind, &mut metadata));
         Ok(TableMap {
             table_id,

@@ -112,44 +112,44 @@ impl Layout {
         })
     }
 
-    pub(super) fn value<'r>(self, r: &mut Reader<'r>) -> Result<FieldValue<'r>, Malformed> {
+    pub(super) fn value<'r>(self, reader: &mut Reader<'r>) -> Result<FieldValue<'r>, Malformed> {
         Ok(match self {
             Layout::Integer(bytes) => FieldValue::Integer {
-                raw: little_endian(r.bytes(bytes.into(), "integer")?),
+                raw: little_endian(reader.bytes(bytes.into(), "integer")?),
                 bytes,
             },
             Layout::Decimal(form) => FieldValue::Decimal(Decimal {
-                bytes: r.bytes(form.len(), "decimal")?,
+                bytes: reader.bytes(form.len(), "decimal")?,
                 form,
             }),
             Layout::Date => {
-                let n = r.u24("date")?;
+                let n = reader.u24("date")?;
                 FieldValue::Date((n >> 9) as u16, (n >> 5 & 15) as u8, (n & 31) as u8)
             }
             Layout::DateTime(digits) => {
                 // Bits: sign, 17 for year * 13 + month, then 5, 5, 6 and 6 for day, hour, minute and second.
-                let n = big_endian(r.bytes(5, "date and time")?) & 0x7f_ffff_ffff;
-                let micros = micros(r, digits)?;
+                let n = big_endian(reader.bytes(5, "date and time")?) & 0x7f_ffff_ffff;
+                let micros = micros(reader, digits)?;
                 let months = (n >> 22) as u16;
                 let day = (n >> 17 & 31) as u8;
                 let time = ((n >> 12 & 31) as u8, (n >> 6 & 63) as u8, (n & 63) as u8);
                 FieldValue::DateTime((months / 13, (months % 13) as u8, day), time, micros)
             }
             Layout::Timestamp(digits) => {
-                let seconds = big_endian(r.bytes(4, "timestamp")?) as u32;
-                FieldValue::Timestamp(seconds, micros(r, digits)?)
+                let seconds = big_endian(reader.bytes(4, "timestamp")?) as u32;
+                FieldValue::Timestamp(seconds, micros(reader, digits)?)
             }
             Layout::LengthPrefixed(len) => {
-                let len = little_endian(r.bytes(len.into(), "length")?);
-                FieldValue::Bytes(r.bytes(len as usize, "text")?)
+                let len = little_endian(reader.bytes(len.into(), "length")?);
+                FieldValue::Bytes(reader.bytes(len as usize, "text")?)
             }
             Layout::OpaqueLengthPrefixed(len) => {
-                let len = little_endian(r.bytes(len.into(), "length")?);
-                r.bytes(len as usize, "value")?;
+                let len = little_endian(reader.bytes(len.into(), "length")?);
+                reader.bytes(len as usize, "value")?;
                 FieldValue::Opaque
             }
             Layout::Opaque(len) => {
-                r.bytes(len, "value")?;
+                reader.bytes(len, "value")?;
                 FieldValue::Opaque
             }
         })

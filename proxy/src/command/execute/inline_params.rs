@@ -25,8 +25,12 @@ pub(in crate::command) fn count_placeholders(lexed: &Lexed) -> usize {
 }
 
 /// Substitutes the parameter values into the text and runs the result.
-pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_>) -> ExecResult {
-    let mode = s.client.settings.mode;
+pub(super) async fn run(
+    session: &mut Session,
+    run: Run<'_>,
+    bound: &BoundStatement<'_>,
+) -> ExecResult {
+    let mode = session.client.settings.mode;
     let mut splices = Splices::default();
     let tokens = &run.lexed.tokens;
     let placeholders = (1..tokens.len()).filter(|i| tokens[*i].kind == TokenKind::Param);
@@ -34,7 +38,7 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_
     let mut values = values.collect::<Result<Vec<_>, _>>()?;
     let refusal = |place| PrepareError::ParameterInQuery { place };
     Box::pin(parameter_conversion::fit(
-        s,
+        session,
         run.text,
         &mut values,
         run,
@@ -51,9 +55,9 @@ pub(super) async fn run(s: &mut Session, run: Run<'_>, bound: &BoundStatement<'_
         splices.replace(tokens[at].range(), [b" ", &literal[..], b" "].concat());
     }
     let text = splices.apply(run.text);
-    let planned = PlannedText::current(s, &text)?;
+    let planned = PlannedText::current(session, &text)?;
     let with_values = planned.in_place_of(run).with_bound(None);
-    Box::pin(statement::run(s, with_values)).await
+    Box::pin(statement::run(session, with_values)).await
 }
 
 fn literal(value: ParameterValue, mode: LexMode) -> Vec<u8> {

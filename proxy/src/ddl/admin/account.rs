@@ -17,19 +17,28 @@ use sql::cursor::Cursor;
 use wire::password::PASSWORD_BYTES_MAX;
 
 /// Commits the open transaction, then executes an account management statement.
-pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    session: &mut Session,
+    statement: &AccountStatement,
+    run: Run<'_>,
+) -> ExecResult {
     if let AccountStatement::SetRole(choice) = statement {
-        set_role(s, choice).await?;
-        return Ok(send_ok(s, Default::default(), Default::default(), run));
+        set_role(session, choice).await?;
+        return Ok(send_ok(
+            session,
+            Default::default(),
+            Default::default(),
+            run,
+        ));
     }
     if !matches!(statement, AccountStatement::Unsupported(_)) {
-        control::commit_all(s).await?;
+        control::commit_all(session).await?;
     }
-    let plan = plan(s, statement).await?;
+    let plan = plan(session, statement).await?;
     for change in &plan.changes {
-        check(s, change).await?;
+        check(session, change).await?;
     }
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     plan.notes.iter().for_each(|note| executor.notes.note(note));
     for warning in &plan.warnings {
         executor
@@ -38,19 +47,19 @@ pub(crate) async fn run(s: &mut Session, statement: &AccountStatement, run: Run<
     }
     executor.change_accounts(plan.changes).await?;
     let DdlExecutor { ok, notes, .. } = executor;
-    Ok(send_ok(s, ok, notes, run))
+    Ok(send_ok(session, ok, notes, run))
 }
 
-async fn set_role(s: &mut Session, choice: &RoleChoice) -> Result<(), ExecError> {
-    let catalog = s.worker.catalog();
-    let account = s.client.user.account();
+async fn set_role(session: &mut Session, choice: &RoleChoice) -> Result<(), ExecError> {
+    let catalog = session.worker.catalog();
+    let account = session.client.user.account();
     let user = catalog
         .user(&account)
-        .filter(|_| s.client.user.is_catalog_user());
-    let roles = chosen_roles(&account, user, choice, s.worker.flavor.get().mariadb)?;
-    s.client.access.set_roles(roles);
-    s.client.account_epoch = None;
-    s.client.refresh_account(&s.worker).await;
+        .filter(|_| session.client.user.is_catalog_user());
+    let roles = chosen_roles(&account, user, choice, session.worker.flavor.get().mariadb)?;
+    session.client.access.set_roles(roles);
+    session.client.account_epoch = None;
+    session.client.refresh_account(&session.worker).await;
     Ok(())
 }
 
@@ -78,21 +87,24 @@ async fn plan(s: &Session, statement: &AccountStatement) -> Result<AccountPlan, 
 }
 
 /// Checks what the catalog does not know: the users of the configuration file, and which routines exist.
-async fn check(s: &mut Session, change: &AccountChange) -> Result<(), ExecError> {
+async fn check(session: &mut Session, change: &AccountChange) -> Result<(), ExecError> {
     let (user, is_drop) = match &change.action {
         AccountAction::Rename(to) => (&to.name, false),
         action => (&change.account.name, *action == AccountAction::Drop),
     };
     // A catalog user of the same name is unusable at this proxy, but may be dropped.
-    if s.worker.shared.users.is_config_user(user) && !is_drop {
+    if session.worker.shared.users.is_config_user(user) && !is_drop {
         return Err(PrivilegeError::ConfigFileUser { user: user.clone() }.into());
     }
     let AccountAction::Grant(GrantLevel::Routine(id), _) = &change.action else {
         return Ok(());
     };
-    let shard = s.worker.catalog().default_shard(Some(&id.name.database));
+    let shard = session
+        .worker
+        .catalog()
+        .default_shard(Some(&id.name.database));
     let shard = shard.ok_or_else(router::plan::no_shards)?;
-    if leased::ask(s, shard, async |conn| conn.has_routine(id).await).await? {
+    if leased::ask(session, shard, async |conn| conn.has_routine(id).await).await? {
         return Ok(());
     }
     let routine = id.to_string();
@@ -100,8 +112,12 @@ async fn check(s: &mut Session, change: &AccountChange) -> Result<(), ExecError>
 }
 
 /// After DROP PROCEDURE or DROP FUNCTION, revokes the privileges on the routine, as a server does.
-pub(crate) async fn revoke_on_dropped_routine(s: &mut Session, name: &ObjectName, run: Run<'_>) {
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+pub(crate) async fn revoke_on_dropped_routine(
+    session: &mut Session,
+    name: &ObjectName,
+    run: Run<'_>,
+) {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
     let kind = match c
         .eat("DROP")
         .then(|| c.eat_one(&["PROCEDURE", "FUNCTION"]))
@@ -114,10 +130,10 @@ pub(crate) async fn revoke_on_dropped_routine(s: &mut Session, name: &ObjectName
     let database = name
         .database
         .as_deref()
-        .or(s.client.database.name())
+        .or(session.client.database.name())
         .unwrap_or_default();
     let level = GrantLevel::Routine(RoutineId::new(kind, database, &name.name));
-    let catalog = s.worker.catalog();
+    let catalog = session.worker.catalog();
     let revoke = |(key, user): (&String, &catalog::User)| {
         let held = Some(user.grants().at(&level)).filter(|held| !held.is_empty())?;
         Some(AccountChange {
@@ -126,7 +142,11 @@ pub(crate) async fn revoke_on_dropped_routine(s: &mut Session, name: &ObjectName
         })
     };
     let changes = catalog.users.iter().filter_map(revoke).collect();
-    if DdlExecutor::of(s).change_accounts(changes).await.is_err() {
+    if DdlExecutor::of(session)
+        .change_accounts(changes)
+        .await
+        .is_err()
+    {
         tracing::warn!(%level, "cannot revoke the privileges on a dropped routine; run REVOKE");
     }
 }

@@ -52,7 +52,7 @@ const RESULT_NEUTRAL_PREFIXES: [&str; 13] = [
 ];
 
 /// Sets the variables on the first shard, which validates the values, and then on the others.
-pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
     let mut names = Vec::new();
     for a in list {
         let SetTarget::Session(name) = &a.target else {
@@ -75,7 +75,7 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
             names.push(name.clone());
         }
     }
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     let (first, others) = match run.catalog.native_shards().split_first() {
         Some((first, others)) => (*first, others.to_vec()),
         None => return Err(router::plan::no_shards().into()),
@@ -99,7 +99,7 @@ pub(crate) async fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> E
         }
     }
     let DdlExecutor { ok, notes, .. } = executor;
-    Ok(send_ok(s, ok, notes, run))
+    Ok(send_ok(session, ok, notes, run))
 }
 
 impl DdlExecutor<'_> {

@@ -12,8 +12,12 @@ use schema::foreign_key::declared_rule;
 use sql::shard_by::RuleStatement;
 
 /// Executes CREATE and DROP SHARDING RULE, ALTER TABLE ... RESHARD, and CANCEL DDL JOB.
-pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>) -> ExecResult {
-    let executor = DdlExecutor::of(s);
+pub(crate) async fn run(
+    session: &mut Session,
+    statement: &RuleStatement,
+    run: Run<'_>,
+) -> ExecResult {
+    let executor = DdlExecutor::of(session);
     let command = match statement {
         RuleStatement::Create { table, rule } => {
             let table = executor.full_name(table)?;
@@ -40,15 +44,15 @@ pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>
         },
         RuleStatement::Reshard { table, rule } => {
             let table = executor.full_name(table)?;
-            return reshard(s, table, rule.to_string(), run).await;
+            return reshard(session, table, rule.to_string(), run).await;
         }
         RuleStatement::CancelJob { id } => {
-            ddl_lock::check_not_running(s, JobId(*id)).await?;
+            ddl_lock::check_not_running(session, JobId(*id)).await?;
             Command::AbandonJob { job: JobId(*id) }
         }
     };
-    control::commit_all(s).await?;
-    let mut executor = DdlExecutor::of(s);
+    control::commit_all(session).await?;
+    let mut executor = DdlExecutor::of(session);
     let is_done = match &command {
         Command::AbandonJob { job } => Box::pin(executor.take_back_job(*job)).await,
         _ => false,
@@ -58,16 +62,21 @@ pub(crate) async fn run(s: &mut Session, statement: &RuleStatement, run: Run<'_>
         executor.await_propagation(catalog.epoch).await;
     }
     let DdlExecutor { ok, notes, .. } = executor;
-    Ok(send_ok(s, ok, notes, run))
+    Ok(send_ok(session, ok, notes, run))
 }
 
 /// Starts a resharding job, which continues in the background after the statement returns.
-async fn reshard(s: &mut Session, table: TableName, clause: String, run: Run<'_>) -> ExecResult {
-    control::commit_all(s).await?;
-    let mut executor = DdlExecutor::of(s);
+async fn reshard(
+    session: &mut Session,
+    table: TableName,
+    clause: String,
+    run: Run<'_>,
+) -> ExecResult {
+    control::commit_all(session).await?;
+    let mut executor = DdlExecutor::of(session);
     executor.start_resharding(table, clause).await?;
     let DdlExecutor { ok, notes, .. } = executor;
-    Ok(send_ok(s, ok, notes, run))
+    Ok(send_ok(session, ok, notes, run))
 }
 
 impl DdlExecutor<'_> {

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 /// Closes the rollback window if it has blocked the statement, and requests a retry.
 pub(crate) async fn close_if_blocking(
-    s: &mut Session,
+    session: &mut Session,
     ddl: &Ddl,
     run: Run<'_>,
     done: &ExecResult,
@@ -28,22 +28,23 @@ pub(crate) async fn close_if_blocking(
         return Ok(());
     };
     let is_forced = matches!(ddl, Ddl::AlterTable { .. })
-        && has_force_option(s, run)
-        && s.client
-            .has_global(&s.worker.catalog(), catalog::Privilege::Super);
-    let executor = DdlExecutor::of(s);
+        && has_force_option(session, run)
+        && session
+            .client
+            .has_global(&session.worker.catalog(), catalog::Privilege::Super);
+    let executor = DdlExecutor::of(session);
     if executor
         .close_rollback_window(JobId(*job), is_forced)
         .await?
     {
-        s.client.ddl.conflict = Some(DdlConflict::Changed);
+        session.client.ddl.conflict = Some(DdlConflict::Changed);
     }
     Ok(())
 }
 
 /// FORCE is a reserved word and has no other meaning in ALTER TABLE.
-fn has_force_option(s: &Session, run: Run<'_>) -> bool {
-    let c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+fn has_force_option(session: &Session, run: Run<'_>) -> bool {
+    let c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
     (0..run.lexed.tokens.len()).any(|n| c.is_word_at(n, "FORCE"))
 }
 

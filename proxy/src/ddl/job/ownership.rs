@@ -20,16 +20,16 @@ use tokio::task::JoinHandle;
 
 /// Describes a statement and its session for the jobs that it starts. `is_repeatable` is false if repeating
 /// the statement after a takeover could discard what applications have written in the meantime.
-pub(crate) fn origin(s: &Session, ddl: &Ddl, run: Run<'_>, is_repeatable: bool) -> JobOrigin {
-    let mut settings = s.client.settings.plain.values().clone();
+pub(crate) fn origin(session: &Session, ddl: &Ddl, run: Run<'_>, is_repeatable: bool) -> JobOrigin {
+    let mut settings = session.client.settings.plain.values().clone();
     // ADD COLUMN ... DEFAULT NOW() must write the same time on the remaining shards.
-    settings.extend(common_time(s).map(|time| ("timestamp".to_string(), time)));
+    settings.extend(common_time(session).map(|time| ("timestamp".to_string(), time)));
     // A query may depend on user variables and temporary tables, and its sources keep changing.
     let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
     let is_stored_program = matches!(ddl, Ddl::Routine(_));
     let needs_session = has_query || (run.plan.flags.reads_user_variables && !is_stored_program);
     JobOrigin {
-        user: s.client.user.key.clone(),
+        user: session.client.user.key.clone(),
         statement: (!needs_session).then(|| String::from_utf8_lossy(run.text).into_owned()),
         settings,
         is_automatic: !needs_session && is_repeatable,
@@ -48,9 +48,9 @@ pub(crate) fn message(error: &ExecError) -> String {
 /// Records that a client's statement has failed, and pauses the job that it leaves behind: the client knows
 /// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead, and one
 /// that a failover has interrupted to the job runner.
-pub(crate) fn record_client_failure(s: &Session, error: &ExecError) {
-    let ddl = &s.client.ddl;
-    let shared = &s.worker.shared;
+pub(crate) fn record_client_failure(session: &Session, error: &ExecError) {
+    let ddl = &session.client.ddl;
+    let shared = &session.worker.shared;
     let is_shutdown = shared.registry.closing.load(Ordering::Acquire);
     let Some(lease) = ddl
         .lease
@@ -162,18 +162,18 @@ impl DdlExecutor<'_> {
 }
 
 /// Ends a job that is being cancelled, once no session runs it any more.
-pub(crate) async fn cancel(s: &mut Session, lease: JobLease) -> Result<(), JobError> {
+pub(crate) async fn cancel(session: &mut Session, lease: JobLease) -> Result<(), JobError> {
     let transient = |error: ExecError| JobError::Transient(message(&error));
-    let is_idle = ddl_lock::check_not_running(s, lease.id).await;
+    let is_idle = ddl_lock::check_not_running(session, lease.id).await;
     is_idle.map_err(transient)?;
-    let catalog = s.worker.shared.meta.confirmed_catalog().await;
+    let catalog = session.worker.shared.meta.confirmed_catalog().await;
     let catalog = catalog.map_err(|e| transient(e.into()))?;
     let Some(job) = catalog.jobs.get(&lease.id) else {
         return Ok(());
     };
     let force = lease.state == JobState::Cancelling { force: true };
     let changed = job.changed_shards(true);
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     match Box::pin(executor.cancel_index_build(job, force)).await {
         Ok(true) => return Ok(()),
         Err(error) if !force => return Err(transient(error)),
@@ -219,8 +219,8 @@ async fn abandon(worker: &Worker, catalog: &Catalog, lease: JobLease) -> Result<
 }
 
 /// Ends a job that the job runner has failed to resume for good, if no shard can have applied it.
-pub(crate) async fn abandon_if_unapplied(s: &Session, lease: JobLease) {
-    let shared = &s.worker.shared;
+pub(crate) async fn abandon_if_unapplied(session: &Session, lease: JobLease) {
+    let shared = &session.worker.shared;
     let catalog = shared.catalog();
     if catalog
         .jobs
@@ -228,6 +228,6 @@ pub(crate) async fn abandon_if_unapplied(s: &Session, lease: JobLease) {
         .is_some_and(|job| job.changed_shards(true).is_empty())
     {
         // If this fails, the job is paused instead.
-        let _ = abandon(&s.worker, &catalog, lease).await;
+        let _ = abandon(&session.worker, &catalog, lease).await;
     }
 }

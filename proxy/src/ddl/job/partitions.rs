@@ -49,9 +49,11 @@ impl PartitionOutcome {
 }
 
 /// Continues a partition job in a session of the job runner.
-pub(crate) async fn resume(s: &mut Session, job: &catalog::Job) -> Result<(), ExecError> {
-    s.client.ddl.background_job = Some(job.id);
-    let outcome = DdlExecutor::of(s).resume_partition_job(job.id).await?;
+pub(crate) async fn resume(session: &mut Session, job: &catalog::Job) -> Result<(), ExecError> {
+    session.client.ddl.background_job = Some(job.id);
+    let outcome = DdlExecutor::of(session)
+        .resume_partition_job(job.id)
+        .await?;
     match (outcome, job.objects.first()) {
         (PartitionOutcome::InUse(other), Some(table)) => {
             Err(PartitionOutcome::in_use_error(table, &other))

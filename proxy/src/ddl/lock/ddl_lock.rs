@@ -251,8 +251,8 @@ impl DdlExecutor<'_> {
 }
 
 /// Refuses to cancel a job that a session is running.
-pub(crate) async fn check_not_running(s: &mut Session, job: JobId) -> Result<(), ExecError> {
-    let mut executor = DdlExecutor::of(s);
+pub(crate) async fn check_not_running(session: &mut Session, job: JobId) -> Result<(), ExecError> {
+    let mut executor = DdlExecutor::of(session);
     executor.record_conflict(job, (&[], None)).await;
     // A statement that has just failed holds its lock until the server notices the closed connection.
     let deadline = Instant::now() + Duration::from_secs(GET_LOCK_TIMEOUT_S);
@@ -268,11 +268,11 @@ pub(crate) async fn check_not_running(s: &mut Session, job: JobId) -> Result<(),
 
 /// Waits for a conflict to end and loads the latest catalog, so that the statement can restart.
 pub(crate) async fn wait(
-    s: &mut Session,
+    session: &mut Session,
     conflict: &DdlConflict,
     deadline: Instant,
 ) -> Result<(), ExecError> {
-    let executor = DdlExecutor::of(s);
+    let executor = DdlExecutor::of(session);
     executor.wait_for(conflict, deadline).await?;
     let now = executor.worker.shared.meta.watch().borrow().clone();
     executor.worker.set_catalog(now);
@@ -280,6 +280,6 @@ pub(crate) async fn wait(
 }
 
 /// How long the session waits for a DDL lock.
-pub(crate) fn wait_timeout(s: &mut Session) -> Duration {
-    DdlExecutor::of(s).lock_wait_timeout()
+pub(crate) fn wait_timeout(session: &mut Session) -> Duration {
+    DdlExecutor::of(session).lock_wait_timeout()
 }

@@ -16,7 +16,7 @@ use std::slice::from_ref;
 /// contain ALTER TABLE ... DISABLE KEYS and ENABLE KEYS, which only speed up index builds and which InnoDB
 /// ignores.
 pub(crate) fn check_under_locks(
-    s: &mut Session,
+    session: &mut Session,
     ddl: &Ddl,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
@@ -36,7 +36,7 @@ pub(crate) fn check_under_locks(
     };
     let names_other =
         |a: &AlterAction| matches!(a, AlterAction::RenameTo(_) | AlterAction::ForeignKey(_));
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     for table in tables {
         let Ok((_, table)) = executor.table(table) else {
             continue;

@@ -208,36 +208,36 @@ pub(crate) fn query_of_view(query: usize, run: Run<'_>) -> &[u8] {
 
 /// Finds the DEFINER clause in `CREATE [OR REPLACE] [ALGORITHM = x] [DEFINER = user] [SQL SECURITY x] kind`,
 /// and advances the cursor past it.
-fn find_definer_clause(c: &mut Cursor<'_>) -> Option<DefinerClause> {
-    let whole = *c;
-    c.eat_one(&["CREATE", "ALTER"])?;
+fn find_definer_clause(cursor: &mut Cursor<'_>) -> Option<DefinerClause> {
+    let whole = *cursor;
+    cursor.eat_one(&["CREATE", "ALTER"])?;
     let altered = whole.is_word("ALTER");
-    c.eat_all(&["OR", "REPLACE"]);
-    if c.eat("ALGORITHM") {
-        c.eat_op(Op::Eq);
-        c.next();
+    cursor.eat_all(&["OR", "REPLACE"]);
+    if cursor.eat("ALGORITHM") {
+        cursor.eat_op(Op::Eq);
+        cursor.next();
     }
-    let at = c.end_of_last();
-    if !c.eat("DEFINER") {
-        if c.eat_all(&["SQL", "SECURITY"]) {
-            c.next();
+    let at = cursor.end_of_last();
+    if !cursor.eat("DEFINER") {
+        if cursor.eat_all(&["SQL", "SECURITY"]) {
+            cursor.next();
         }
-        let defined = KINDS_WITH_DEFINER.iter().any(|kind| c.is_word(kind));
+        let defined = KINDS_WITH_DEFINER.iter().any(|kind| cursor.is_word(kind));
         // ALTER PROCEDURE and ALTER FUNCTION do not change the definer.
-        let keeps = altered && !(c.is_word("VIEW") || c.is_word("EVENT"));
+        let keeps = altered && !(cursor.is_word("VIEW") || cursor.is_word("EVENT"));
         return (defined && !keeps).then_some(DefinerClause::Absent(at));
     }
-    c.eat_op(Op::Eq);
-    let start = c.position();
-    let own = c.is_word("CURRENT_USER") || c.is_word("CURRENT_ROLE");
-    let name = c.name_or_string()?;
-    if own && c.is_op(Op::LParen) {
-        c.skip_group();
-    } else if c.peek().is_some_and(|t| t.kind == TokenKind::UserVar) {
-        c.next();
+    cursor.eat_op(Op::Eq);
+    let start = cursor.position();
+    let own = cursor.is_word("CURRENT_USER") || cursor.is_word("CURRENT_ROLE");
+    let name = cursor.name_or_string()?;
+    if own && cursor.is_op(Op::LParen) {
+        cursor.skip_group();
+    } else if cursor.peek().is_some_and(|t| t.kind == TokenKind::UserVar) {
+        cursor.next();
     }
     Some(DefinerClause::Named(
-        start..c.end_of_last(),
+        start..cursor.end_of_last(),
         (!own).then_some(name),
     ))
 }

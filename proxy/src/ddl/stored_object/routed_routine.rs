@@ -23,7 +23,7 @@ use wire::reply::OkPacket;
 /// Returns the id of the statement's routine if the catalog has it or needs it. `is_local` is true if the
 /// statement names only tables of the default shard.
 pub(super) fn catalog_id(
-    s: &Session,
+    session: &Session,
     name: &ObjectName,
     is_local: bool,
     run: Run<'_>,
@@ -31,9 +31,12 @@ pub(super) fn catalog_id(
     let catalog = &**run.catalog;
     let text = run.text;
     let tokens = &run.lexed.tokens[..];
-    let flavor = s.worker.flavor.get();
-    let mode = s.client.settings.mode;
-    let database = name.database.as_deref().or(s.client.database.name())?;
+    let flavor = session.worker.flavor.get();
+    let mode = session.client.settings.mode;
+    let database = name
+        .database
+        .as_deref()
+        .or(session.client.database.name())?;
     let id = RoutineId::new(kind_of(text, tokens)?.0, database, &name.name);
     let called = calls(text, tokens, Some(database), flavor, mode);
     // A resharding job may have searched for the routines of its tables already.
@@ -52,13 +55,13 @@ pub(super) fn catalog_id(
 
 /// Runs the statement and updates all shards and the catalog.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     name: &ObjectName,
     id: &RoutineId,
     default_shard: ShardId,
     run: Run<'_>,
 ) -> ExecResult {
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     let shards = executor.worker.shared.directory.clone();
     let _lock = lock(&shards, run.catalog).await?;
     let start = Cursor::new(run.text, &run.lexed.tokens, executor.client.settings.mode);
@@ -89,7 +92,7 @@ pub(super) async fn run(
     };
     executor.warn_of_broken_routines(run);
     warnings.add(executor.notes);
-    Ok(send_ok(s, ok, warnings, run))
+    Ok(send_ok(session, ok, warnings, run))
 }
 
 impl DdlExecutor<'_> {

@@ -21,16 +21,16 @@ use wire::reply::ErrPacket;
 
 /// Runs DDL for a stored program. Unless it is a routed routine or the trigger of a sharded table, it lives
 /// on its database's default shard and may use only tables there.
-pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> ExecResult {
-    if let Some(done) = trigger::run(s, name, run).await {
+pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) -> ExecResult {
+    if let Some(done) = trigger::run(session, name, run).await {
         return done;
     }
     if let Some(text) = router::analyze::routine::with_temporary_drops(run.text, &run.lexed.tokens)
     {
-        let planned = PlannedText::new(s, run.catalog, &text)?;
-        return Box::pin(self::run(s, name, planned.in_place_of(run))).await;
+        let planned = PlannedText::new(session, run.catalog, &text)?;
+        return Box::pin(self::run(session, name, planned.in_place_of(run))).await;
     }
-    let database = name.database.as_deref().or(s.client.database.name());
+    let database = name.database.as_deref().or(session.client.database.name());
     let default_shard = run.catalog.default_shard(database);
     let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
@@ -45,7 +45,7 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
         .any(|t| router::analyze::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
     let is_local = common == CommonPlacement::NoTables
         || common == CommonPlacement::OneShard(default_shard) && !changes_copy;
-    let routed = routed_routine::catalog_id(s, name, is_local, run);
+    let routed = routed_routine::catalog_id(session, name, is_local, run);
     if !is_local && routed.is_none() {
         let routine = name.to_string();
         return Err(DdlError::CrossShardRoutine { routine }.into());
@@ -55,12 +55,12 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
     // The routine would be created on a shard that is being removed.
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;
-    control::commit_all(s).await?;
+    control::commit_all(session).await?;
     if let Some(id) = routed {
-        return Box::pin(routed_routine::run(s, name, &id, default_shard, run)).await;
+        return Box::pin(routed_routine::run(session, name, &id, default_shard, run)).await;
     }
     define(
-        s,
+        session,
         name,
         (default_shard, common != CommonPlacement::NoTables),
         run,
@@ -69,12 +69,12 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Exe
 }
 
 async fn define(
-    s: &mut Session,
+    session: &mut Session,
     name: &ObjectName,
     (default_shard, uses_tables): (ShardId, bool),
     run: Run<'_>,
 ) -> ExecResult {
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     let tables = executor.tables_of_trigger(name, run);
     if tables.is_empty() {
         executor
@@ -85,8 +85,8 @@ async fn define(
         .start_trigger_job(&tables, default_shard, run)
         .await?;
     let Some(manager) = executor.management_login(default_shard) else {
-        let done = leased::run(s, default_shard, None, run).await;
-        let mut executor = DdlExecutor::of(s);
+        let done = leased::run(session, default_shard, None, run).await;
+        let mut executor = DdlExecutor::of(session);
         let is_done = done.as_ref().is_ok_and(|done| done.error.is_none());
         let result = match &done {
             Ok(done) => done.error.as_deref().map_or(Ok(()), |err| Err(Some(err))),
@@ -108,7 +108,7 @@ async fn define(
     let result = defined.as_ref().map(drop).map_err(server_error);
     executor.end_trigger_job(job, &tables, result).await;
     let (ok, mut warnings) = defined?;
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     if !existed(&warnings) {
         executor
             .on_other_shards(name, (default_shard, uses_tables), run)
@@ -116,7 +116,7 @@ async fn define(
     }
     executor.refresh_definitions(&tables).await;
     warnings.add(executor.notes);
-    Ok(send_ok(s, ok, warnings, run))
+    Ok(send_ok(session, ok, warnings, run))
 }
 
 impl DdlExecutor<'_> {

@@ -27,8 +27,12 @@ struct TriggerSql {
 }
 
 /// Creates or drops a trigger; `None` for other statements and for triggers on unsharded tables.
-pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Option<ExecResult> {
-    let executor = DdlExecutor::of(s);
+pub(crate) async fn run(
+    session: &mut Session,
+    name: &ObjectName,
+    run: Run<'_>,
+) -> Option<ExecResult> {
+    let executor = DdlExecutor::of(session);
     let cursor = Cursor::new(run.text, &run.lexed.tokens, executor.client.settings.mode);
     let head = sql::ddl::trigger(cursor);
     let drops = executor.drop_trigger_sql(name, run).ok().flatten();
@@ -51,13 +55,15 @@ pub(crate) async fn run(s: &mut Session, name: &ObjectName, run: Run<'_>) -> Opt
         return None;
     }
     let done = match (head, drops) {
-        (Some(head), _) => match validate(s, &table, &head, &tables, run) {
-            Ok(used) => on_each_shard(s, &table, TriggerAction::Create(head, used), run).await,
+        (Some(head), _) => match validate(session, &table, &head, &tables, run) {
+            Ok(used) => {
+                on_each_shard(session, &table, TriggerAction::Create(head, used), run).await
+            }
             Err(stop) => Err(stop),
         },
         (None, text) => {
             let text = text.unwrap_or_default();
-            on_each_shard(s, &table, TriggerAction::Drop(text), run).await
+            on_each_shard(session, &table, TriggerAction::Drop(text), run).await
         }
     };
     Some(done)
@@ -74,7 +80,7 @@ enum TriggerAction {
 /// Checks that a trigger accesses only its row's shard, and returns the other tables it uses. `others` are
 /// the tables that already have a trigger of this name.
 fn validate(
-    s: &Session,
+    session: &Session,
     table: &Table,
     head: &TriggerHead,
     others: &[TableName],
@@ -88,11 +94,11 @@ fn validate(
     // In a dump, the end of an executable comment follows the body.
     let end = run.lexed.tokens.last().map_or(0, |token| token.range().end);
     let body = String::from_utf8_lossy(run.text.get(head.body..end).unwrap_or_default());
-    let mode = s.client.settings.mode;
+    let mode = session.client.settings.mode;
     if !body.is_ascii() && mode.non_ascii != NonAscii::Utf8 {
         return Err(NameError::IdentifierNotUtf8.into());
     }
-    let with = (s.worker.flavor.get(), mode);
+    let with = (session.worker.flavor.get(), mode);
     let read = trigger::read(name, head.event.clone(), &body, with);
     let of = (&**run.catalog, &table.name);
     let checked = side_effects::check_trigger(of, &table.placement, &table.definition, &read);
@@ -112,15 +118,15 @@ fn validate(
 }
 
 async fn on_each_shard(
-    s: &mut Session,
+    session: &mut Session,
     table: &Arc<Table>,
     action: TriggerAction,
     run: Run<'_>,
 ) -> ExecResult {
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;
-    control::commit_all(s).await?;
-    let mut executor = DdlExecutor::of(s);
+    control::commit_all(session).await?;
+    let mut executor = DdlExecutor::of(session);
     let mut objects = vec![table.name.clone()];
     let statement = match action {
         TriggerAction::Create(head, used) => {
@@ -141,7 +147,7 @@ async fn on_each_shard(
         .await?;
     executor.finish_and_refresh(&job, table).await?;
     let DdlExecutor { ok, notes, .. } = executor;
-    Ok(send_ok(s, ok, notes, run))
+    Ok(send_ok(session, ok, notes, run))
 }
 
 impl DdlExecutor<'_> {

@@ -88,17 +88,20 @@ impl DdlExecutor<'_> {
 }
 
 /// Returns the distinct character sets that are not directly followed by COLLATE.
-fn charsets_without_collation(mut c: Cursor<'_>) -> Vec<String> {
+fn charsets_without_collation(mut cursor: Cursor<'_>) -> Vec<String> {
     let mut found = Vec::new();
-    while !c.at_end() {
-        if !(c.eat("CHARSET") || c.eat_all(&["CHARACTER", "SET"]) || c.eat_all(&["CHAR", "SET"])) {
-            c.next();
+    while !cursor.at_end() {
+        if !(cursor.eat("CHARSET")
+            || cursor.eat_all(&["CHARACTER", "SET"])
+            || cursor.eat_all(&["CHAR", "SET"]))
+        {
+            cursor.next();
             continue;
         }
-        c.eat_op(sql::Op::Eq);
-        let name = c.name_or_string();
-        c.eat("DEFAULT");
-        found.extend(name.filter(|n| !c.is_word("COLLATE") && !found.contains(n)));
+        cursor.eat_op(sql::Op::Eq);
+        let name = cursor.name_or_string();
+        cursor.eat("DEFAULT");
+        found.extend(name.filter(|n| !cursor.is_word("COLLATE") && !found.contains(n)));
     }
     found
 }

@@ -41,20 +41,20 @@ fn unparsable_rule(table: &TableName, why: impl ToString) -> ExecError {
 impl DdlExecutor<'_> {
     pub(crate) async fn create_table(
         &mut self,
-        t: &CreateTable,
+        create_table: &CreateTable,
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let name = self.full_name(&t.table)?;
+        let name = self.full_name(&create_table.table)?;
         let catalog = self.worker.catalog();
         if !catalog.databases.contains_key(&name.database) {
             return Err(ClientError::unknown_database(&name.database).into());
         }
         if let Some(old) = self.find(&name) {
-            if t.if_not_exists {
+            if create_table.if_not_exists {
                 self.notes.note(&table_exists_error(&name).into());
                 return Ok(());
             }
-            if !t.or_replace {
+            if !create_table.or_replace {
                 return Err(table_exists_error(&name).into());
             }
             if let Some(external) = catalog.external_server_of(&old.placement) {
@@ -66,20 +66,21 @@ impl DdlExecutor<'_> {
                 return Err(DdlError::ReplaceSharded { table }.into());
             }
         }
-        let (sql, placed) = self.sql_and_placement(t, &name, run).await?;
-        self.run_create_job(t, (name, &sql), placed, run).await
+        let (sql, placed) = self.sql_and_placement(create_table, &name, run).await?;
+        self.run_create_job(create_table, (name, &sql), placed, run)
+            .await
     }
 
     /// Validates the statement. Returns the SQL for the shards, the target shards, and the placement.
     pub(crate) async fn sql_and_placement(
         &mut self,
-        t: &CreateTable,
+        table: &CreateTable,
         name: &TableName,
         run: Run<'_>,
     ) -> Result<(String, (Vec<ShardId>, TargetPlacement)), ExecError> {
-        let rule = self.rule_for(t, name, run.text)?;
-        let rules = [rule.clone(), t.rule.clone(), self.pending_rule(name)?];
-        let (shards, target) = self.placement_for(t, name, rule, run)?;
+        let rule = self.rule_for(table, name, run.text)?;
+        let rules = [rule.clone(), table.rule.clone(), self.pending_rule(name)?];
+        let (shards, target) = self.placement_for(table, name, rule, run)?;
         if let Some(old) = self.find(name) {
             check_replaced(&self.worker.catalog(), &old, &shards)?;
         }
@@ -93,10 +94,10 @@ impl DdlExecutor<'_> {
         let mut splices = self
             .plan_new_foreign_keys(name, placement, &rules, run)
             .await?;
-        if let Some(range) = t.clause.clone() {
+        if let Some(range) = table.clause.clone() {
             splices.replace(range, "");
         }
-        let sql = match self.expand_like(t, name, &shards).await? {
+        let sql = match self.expand_like(table, name, &shards).await? {
             Some(sql) => sql,
             None => String::from_utf8_lossy(&splices.apply(run.text)).into_owned(),
         };
@@ -106,7 +107,7 @@ impl DdlExecutor<'_> {
     /// Runs the job that creates the table with this SQL on these shards.
     async fn run_create_job(
         &mut self,
-        t: &CreateTable,
+        create_table: &CreateTable,
         (name, sql): (TableName, &str),
         (shards, target): (Vec<ShardId>, TargetPlacement),
         run: Run<'_>,
@@ -119,7 +120,7 @@ impl DdlExecutor<'_> {
         self.check_dependents(&job, &name, target.spread(&catalog), &shards)
             .await?;
         let mut is_new = !job.resumed;
-        if is_new && t.if_not_exists {
+        if is_new && create_table.if_not_exists {
             let found = self.shards_with_table(&name, &shards).await;
             is_new = found.as_ref().is_ok_and(Vec::is_empty);
             if !is_new && (found.is_err() || target.spread(&catalog).is_some()) {
@@ -136,15 +137,17 @@ impl DdlExecutor<'_> {
         // Never drop a table that existed before this statement.
         let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
         let undo = is_new.then_some(drop.as_str());
-        job.defers_progress = is_new && !t.or_replace && t.query.is_none();
+        job.defers_progress = is_new && !create_table.or_replace && create_table.query.is_none();
         if let Err(stop) = self.run_job_or_undo(&mut job, sql, undo).await {
             let is_abandoned = !self.worker.catalog().jobs.contains_key(&job.id);
-            if t.or_replace && (is_abandoned || !job.may_have_begun()) {
+            if create_table.or_replace && (is_abandoned || !job.may_have_begun()) {
                 self.remove_if_dropped(&name).await;
             }
             return Err(stop);
         }
-        let entry = self.new_table_entry(t, &name, target, shards[0], run).await;
+        let entry = self
+            .new_table_entry(create_table, &name, target, shards[0], run)
+            .await;
         let mut table = match entry.and_then(|t| self.check_references(&t, true).map(|()| t)) {
             Ok(table) => table,
             Err(stop) => {
@@ -188,14 +191,17 @@ impl DdlExecutor<'_> {
     /// Builds the catalog entry of a new table, with the options of its rule or of the table after LIKE.
     pub(crate) async fn new_table_entry(
         &mut self,
-        t: &CreateTable,
+        create_table: &CreateTable,
         name: &TableName,
         target: TargetPlacement,
         shard: ShardId,
         run: Run<'_>,
     ) -> Result<Table, ExecError> {
         let mut table = self.table_entry(name, target, shard, None).await?;
-        let options = match (self.rule_for(t, name, run.text)?, &t.like) {
+        let options = match (
+            self.rule_for(create_table, name, run.text)?,
+            &create_table.like,
+        ) {
             (Some(rule), _) => rule::table_options(&rule, &table.definition),
             (None, Some(like)) => Ok(self.table(like)?.1.options.for_copy()),
             (None, None) => Ok(Default::default()),
@@ -255,14 +261,14 @@ impl DdlExecutor<'_> {
     /// rule takes precedence over the clause that a dump recorded for the old table.
     fn rule_for(
         &self,
-        t: &CreateTable,
+        table: &CreateTable,
         name: &TableName,
         text: &[u8],
     ) -> Result<Option<Rule>, ExecError> {
-        let before = t.clause.as_ref().and_then(|c| text.get(..c.start));
+        let before = table.clause.as_ref().and_then(|c| text.get(..c.start));
         let dumped = format!("/*!{CLAUSE_VERSION}");
         let is_dumped = before.is_some_and(|b| b.trim_ascii_end().ends_with(dumped.as_bytes()));
-        let rule = match &t.rule {
+        let rule = match &table.rule {
             Some(rule) if !is_dumped => Some(rule.clone()),
             own => self.pending_rule(name)?.or_else(|| own.clone()),
         };
@@ -295,7 +301,7 @@ impl DdlExecutor<'_> {
     /// Returns the shards that get the table, and the placement to resolve once its columns are known.
     fn placement_for(
         &self,
-        t: &CreateTable,
+        create_table: &CreateTable,
         name: &TableName,
         rule: Option<Rule>,
         run: Run<'_>,
@@ -305,18 +311,18 @@ impl DdlExecutor<'_> {
         let last = *shards.last().ok_or_else(router::plan::no_shards)?;
         // An unsharded table is on the last of its shards; the dialect shard may come before it.
         let unsharded = TargetPlacement::Fixed(Placement::Single(last));
-        if let (Some(like), None) = (&t.like, &rule) {
+        if let (Some(like), None) = (&create_table.like, &rule) {
             let (_, like) = self.table(like)?;
             let target = TargetPlacement::Fixed(like.placement.clone());
             return Ok((self.shards_of(&like), target));
         }
         let Some(rule) = rule else {
-            if t.query.is_some() {
+            if create_table.query.is_some() {
                 self.check_query_placement(last, run)?;
             }
             return Ok((shards, unsharded));
         };
-        if t.query.is_some() {
+        if create_table.query.is_some() {
             let table = name.to_string();
             return Err(DdlError::SelectIntoSharded { table }.into());
         }

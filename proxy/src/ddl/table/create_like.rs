@@ -12,11 +12,13 @@ impl DdlExecutor<'_> {
     /// Returns the expanded CREATE TABLE; `None` if there is no LIKE clause or it works on every shard.
     pub(crate) async fn expand_like(
         &self,
-        t: &CreateTable,
+        table: &CreateTable,
         name: &TableName,
         shards: &[ShardId],
     ) -> Result<Option<String>, ExecError> {
-        let Some(like) = &t.like else { return Ok(None) };
+        let Some(like) = &table.like else {
+            return Ok(None);
+        };
         let (like, source) = self.table(like)?;
         let source_shards = self.shards_of(&source);
         let Some(from) = source_shards
@@ -29,7 +31,7 @@ impl DdlExecutor<'_> {
         let create = schema::exact_definition::definition(&mut conn, &like).await?;
         let definition = show_create::like(&create, &like.table, self.worker.flavor.get().mariadb);
         let new = NewTable {
-            if_not_exists: t.if_not_exists,
+            if_not_exists: table.if_not_exists,
             ..NewTable::default()
         };
         let definition = definition.map(|d| schema::for_mode(&d, self.client.settings.mode));

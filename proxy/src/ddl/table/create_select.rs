@@ -52,13 +52,19 @@ pub(crate) struct CreateSelect {
 
 /// Creates and fills the table. Returns `None` if a single shard can run the statement, or if this path does
 /// not support it.
-pub(crate) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Option<ExecResult> {
-    if t.temporary {
+pub(crate) async fn run(
+    session: &mut Session,
+    create_table: &CreateTable,
+    run: Run<'_>,
+) -> Option<ExecResult> {
+    if create_table.temporary {
         return None;
     }
-    let (parts, at) = split_statement(s, t, run)?;
+    let (parts, at) = split_statement(session, create_table, run)?;
     let name = &parts.name;
-    if run.catalog.tables.contains_key(name) || is_single_shard(s, t, name, at, run) {
+    if run.catalog.tables.contains_key(name)
+        || is_single_shard(session, create_table, name, at, run)
+    {
         return None;
     }
     let head = &run.lexed.tokens[..at];
@@ -71,11 +77,11 @@ pub(crate) async fn run(s: &mut Session, t: &CreateTable, run: Run<'_>) -> Optio
         return Some(Err(DdlError::SelectIntoPartitioned { table }.into()));
     }
     let text = parts.splittable_text(run);
-    let settings = definition_settings(s, true);
+    let settings = definition_settings(session, true);
     let run = Run { text: &text, ..run };
     Some(
-        run_with_variables(s, &settings, async |s| {
-            create_and_fill(s, t, &parts, run).await
+        run_with_variables(session, &settings, async |session| {
+            create_and_fill(session, create_table, &parts, run).await
         })
         .await,
     )
@@ -111,8 +117,8 @@ impl CreateSelect {
 }
 
 /// Session settings under which a temporary table's definition can be used to create another table.
-pub(crate) fn definition_settings(s: &Session, is_permanent: bool) -> Assigned {
-    let engine = s.client.settings.all.get("default_storage_engine");
+pub(crate) fn definition_settings(session: &Session, is_permanent: bool) -> Assigned {
+    let engine = session.client.settings.all.get("default_storage_engine");
     let engine = engine.unwrap_or("@@GLOBAL.default_storage_engine");
     let engine = is_permanent.then_some(("default_tmp_storage_engine", engine));
     let all = engine.into_iter().chain([("sql_quote_show_create", "1")]);
@@ -123,19 +129,19 @@ pub(crate) fn definition_settings(s: &Session, is_permanent: bool) -> Assigned {
 /// Returns true if the new table, and all that the query at token `at` reads, are on the default shard, and
 /// its server can run the statement.
 pub(crate) fn is_single_shard(
-    s: &Session,
-    t: &CreateTable,
+    session: &Session,
+    table: &CreateTable,
     name: &TableName,
     at: usize,
     run: Run<'_>,
 ) -> bool {
     let names = referenced_tables(
         run.catalog,
-        s.client.database.name(),
+        session.client.database.name(),
         run.text,
         &run.lexed.tokens[at..],
     );
-    let has_rule = t.rule.is_some() || run.catalog.rules.contains_key(name);
+    let has_rule = table.rule.is_some() || run.catalog.rules.contains_key(name);
     let target = run.catalog.unsharded_tables_shard(Some(&name.database));
     let is_local = match names.common_placement() {
         CommonPlacement::NoTables | CommonPlacement::Reference => true,
@@ -147,21 +153,21 @@ pub(crate) fn is_single_shard(
 
 /// Like [`run`], for a temporary table, which lives on the session's connection to shard `owner`.
 pub(crate) async fn run_temporary(
-    s: &mut Session,
-    t: &CreateTable,
+    session: &mut Session,
+    table: &CreateTable,
     owner: ShardId,
     run: Run<'_>,
 ) -> Option<ExecResult> {
-    let (parts, _) = split_statement(s, t, run)?;
-    if t.if_not_exists || t.or_replace {
+    let (parts, _) = split_statement(session, table, run)?;
+    if table.if_not_exists || table.or_replace {
         return None;
     }
     let text = parts.splittable_text(run);
-    let settings = definition_settings(s, false);
+    let settings = definition_settings(session, false);
     let run = Run { text: &text, ..run };
     Some(
-        run_with_variables(s, &settings, async |s| {
-            create_and_fill_temporary(s, &parts, owner, run).await
+        run_with_variables(session, &settings, async |session| {
+            create_and_fill_temporary(session, &parts, owner, run).await
         })
         .await,
     )
@@ -169,19 +175,20 @@ pub(crate) async fn run_temporary(
 
 /// Splits the statement, and returns the token index at which its query starts. `None` if unsupported.
 pub(crate) fn split_statement(
-    s: &mut Session,
-    t: &CreateTable,
+    session: &mut Session,
+    table: &CreateTable,
     run: Run<'_>,
 ) -> Option<(CreateSelect, usize)> {
-    let plain = s.client.settings.is_utf8() || run.text.is_ascii();
-    let possible = t.foreign_keys.is_empty() && plain;
+    let plain = session.client.settings.is_utf8() || run.text.is_ascii();
+    let possible = table.foreign_keys.is_empty() && plain;
     if !possible || run.bound.is_some() {
         return None;
     }
-    let name = DdlExecutor::of(s).full_name(&t.table).ok()?;
-    let at = t.query?;
+    let name = DdlExecutor::of(session).full_name(&table.table).ok()?;
+    let at = table.query?;
     let query = &run.lexed.tokens[at..];
-    if referenced_tables(run.catalog, s.client.database.name(), run.text, query).information_schema
+    if referenced_tables(run.catalog, session.client.database.name(), run.text, query)
+        .information_schema
     {
         return None;
     }
@@ -198,22 +205,24 @@ pub(crate) fn split_statement(
 }
 
 async fn create_and_fill_temporary(
-    s: &mut Session,
+    session: &mut Session,
     parts: &CreateSelect,
     owner: ShardId,
     run: Run<'_>,
 ) -> ExecResult {
     let create_sql = String::from_utf8_lossy(run.text);
-    let (definition, columns) = definition_of(s, parts, &create_sql, run).await?;
+    let (definition, columns) = definition_of(session, parts, &create_sql, run).await?;
     let table = parts.name.quoted();
-    let acquired = s.branches.acquire(&s.worker, &s.client, owner, false);
+    let acquired = session
+        .branches
+        .acquire(&session.worker, &session.client, owner, false);
     let branch = acquired.await?;
     let conn = branch.conn()?;
     conn.create_temporary_table(&table, &definition).await?;
     branch.pins.temporary_tables = true;
-    let filled = fill(s, parts, &columns, run).await;
+    let filled = fill(session, parts, &columns, run).await;
     if !filled.as_ref().is_ok_and(|outcome| outcome.error.is_none())
-        && let Ok(branch) = s.branches.held(owner)
+        && let Ok(branch) = session.branches.held(owner)
     {
         // If the connection was lost, the table is gone with it.
         let _ = branch.conn()?.drop_temporary_tables(&[table]).await;
@@ -222,24 +231,26 @@ async fn create_and_fill_temporary(
 }
 
 async fn create_and_fill(
-    s: &mut Session,
-    t: &CreateTable,
+    session: &mut Session,
+    table: &CreateTable,
     parts: &CreateSelect,
     run: Run<'_>,
 ) -> ExecResult {
-    let found = definition_of(s, parts, &as_temporary_table(t, run), run).await;
+    let found = definition_of(session, parts, &as_temporary_table(table, run), run).await;
     let (definition, columns) = found.map_err(|stop| parts.map_error(stop, run))?;
-    let definition = with_rule(&definition, t, run);
+    let definition = with_rule(&definition, table, run);
     let text = NewTable::default().text(&parts.name.quoted(), &definition);
-    let pending = create_pending(s, &text, run).await?;
+    let pending = create_pending(session, &text, run).await?;
     pending
-        .fill(s, async |s| fill(s, parts, &columns, run).await)
+        .fill(session, async |session| {
+            fill(session, parts, &columns, run).await
+        })
         .await
 }
 
 /// Returns the definition of the temporary table that `create` produces, and the query's column list.
 async fn definition_of(
-    s: &mut Session,
+    session: &mut Session,
     parts: &CreateSelect,
     create: &str,
     run: Run<'_>,
@@ -250,7 +261,7 @@ async fn definition_of(
         Some(head) => format!("{head} {}", String::from_utf8_lossy(&query)),
         None => create.to_string(),
     };
-    result_metadata::table_from_query(s, run.catalog, &parts.name, &query, &create).await
+    result_metadata::table_from_query(session, run.catalog, &parts.name, &query, &create).await
 }
 
 /// Appends the statement's sharding clause to a table definition.
@@ -261,13 +272,18 @@ pub(crate) fn with_rule(definition: &str, t: &CreateTable, run: Run<'_>) -> Stri
 }
 
 /// Fills these columns of the new table, as if the client had sent an INSERT ... SELECT.
-async fn fill(s: &mut Session, parts: &CreateSelect, columns: &str, run: Run<'_>) -> ExecResult {
+async fn fill(
+    session: &mut Session,
+    parts: &CreateSelect,
+    columns: &str,
+    run: Run<'_>,
+) -> ExecResult {
     let mut insert = parts
         .verb
         .text(&parts.name.quoted(), columns, "")
         .into_bytes();
     insert.extend_from_slice(&without_parentheses(parts, run));
-    statement::run_substitute(s, &insert, run).await
+    statement::run_substitute(session, &insert, run).await
 }
 
 /// Returns the query, without enclosing parentheses if it starts with WITH: MariaDB accepts those only in
@@ -290,71 +306,81 @@ fn without_parentheses<'a>(parts: &CreateSelect, run: Run<'a>) -> Cow<'a, [u8]> 
 
 /// Creates the pending table from `text`, a CREATE TABLE without the query.
 pub(crate) async fn create_pending(
-    s: &mut Session,
+    session: &mut Session,
     text: &str,
     run: Run<'_>,
 ) -> Result<PendingTable, ExecError> {
     let statement = run.text;
-    with_plan(s, text.as_bytes(), run, async |s, run| {
-        match &run.plan.plan {
+    with_plan(
+        session,
+        text.as_bytes(),
+        run,
+        async |session, run| match &run.plan.plan {
             Plan::Ddl(d) => {
                 let Ddl::CreateTable(t) = &d.ddl else {
                     return Err(Refusal::syntax("expected CREATE TABLE").into());
                 };
-                s.client.authorize(run.catalog, &run.plan.privileges)?;
-                Box::pin(DdlExecutor::of(s).start_pending_table(t, statement, run)).await
+                session
+                    .client
+                    .authorize(run.catalog, &run.plan.privileges)?;
+                Box::pin(DdlExecutor::of(session).start_pending_table(t, statement, run)).await
             }
             Plan::Refuse(r) => Err(r.clone().into()),
             _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
-        }
-    })
+        },
+    )
     .await
 }
 
 /// Creates the table from `text` instead of the client's statement; returns the shards' response.
 pub(crate) async fn create(
-    s: &mut Session,
+    session: &mut Session,
     text: &str,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    with_plan(s, text.as_bytes(), run, async |s, run| {
-        match &run.plan.plan {
+    with_plan(
+        session,
+        text.as_bytes(),
+        run,
+        async |session, run| match &run.plan.plan {
             Plan::Ddl(d) => {
-                s.client.authorize(run.catalog, &run.plan.privileges)?;
-                let mut executor = DdlExecutor::of(s);
+                session
+                    .client
+                    .authorize(run.catalog, &run.plan.privileges)?;
+                let mut executor = DdlExecutor::of(session);
                 executor.run(&d.ddl, run).await?;
                 Ok((executor.ok, executor.notes))
             }
             Plan::Refuse(r) => Err(r.clone().into()),
             _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
-        }
-    })
+        },
+    )
     .await
 }
 
 /// Plans `text` and runs `work` with it in place of the client's statement.
 async fn with_plan<T>(
-    s: &mut Session,
+    session: &mut Session,
     text: &[u8],
     run: Run<'_>,
     work: impl AsyncFnOnce(&mut Session, Run<'_>) -> Result<T, ExecError>,
 ) -> Result<T, ExecError> {
-    let planned = PlannedText::current(s, text)?;
-    let done = work(s, planned.in_place_of(run)).await;
+    let planned = PlannedText::current(session, text)?;
+    let done = work(session, planned.in_place_of(run)).await;
     // Attribute the work to the statement that the client sent.
-    s.client.set_plan(run.plan);
+    session.client.set_plan(run.plan);
     done
 }
 
 /// Rewrites the statement to CREATE TEMPORARY TABLE, without the sharding clause.
-fn as_temporary_table(t: &CreateTable, run: Run<'_>) -> String {
+fn as_temporary_table(table: &CreateTable, run: Run<'_>) -> String {
     let mut splices = Splices::default();
     let mut tokens = run.lexed.tokens.iter();
     if let Some(word) = tokens.find(|t| is_word(run.text, **t, b"TABLE")) {
         let at = word.start as usize;
         splices.replace(at..at, "TEMPORARY ");
     }
-    if let Some(range) = t.clause.clone() {
+    if let Some(range) = table.clause.clone() {
         splices.replace(range, "");
     }
     String::from_utf8_lossy(&splices.apply(run.text)).into_owned()

@@ -32,11 +32,11 @@ impl DdlExecutor<'_> {
     /// text.
     pub(crate) async fn start_pending_table(
         &mut self,
-        t: &CreateTable,
+        create_table: &CreateTable,
         statement: &[u8],
         run: Run<'_>,
     ) -> Result<PendingTable, ExecError> {
-        let name = self.full_name(&t.table)?;
+        let name = self.full_name(&create_table.table)?;
         if !run.catalog.databases.contains_key(&name.database) {
             return Err(ClientError::unknown_database(&name.database).into());
         }
@@ -45,7 +45,7 @@ impl DdlExecutor<'_> {
             self.client.ddl.conflict = Some(DdlConflict::Changed);
             return Err(table_exists_error(&name).into());
         }
-        let (sql, (shards, target)) = self.sql_and_placement(t, &name, run).await?;
+        let (sql, (shards, target)) = self.sql_and_placement(create_table, &name, run).await?;
         self.check_charsets(&sql, &shards).await?;
         let statement = filling(&String::from_utf8_lossy(statement));
         let mut job = self
@@ -68,7 +68,7 @@ impl DdlExecutor<'_> {
             let drop = SchemaObject::Table.drop_if_exists(&name.quoted());
             self.run_job_or_undo(&mut job, &sql, Some(&drop)).await?;
             let mut table = self
-                .new_table_entry(t, &name, target, shards[0], run)
+                .new_table_entry(create_table, &name, target, shards[0], run)
                 .await?;
             // The table needs a sequence before the catalog assigns its id. Job ids are never table ids.
             table.id = TableId(job.id.0);
@@ -154,30 +154,30 @@ impl PendingTable {
     /// Runs `rows` to fill the table, commits, and publishes the table in the catalog. Drops it on failure.
     pub(crate) async fn fill(
         mut self,
-        s: &mut Session,
+        session: &mut Session,
         rows: impl AsyncFnOnce(&mut Session) -> ExecResult,
     ) -> ExecResult {
         let job = self.job.id;
         let effect = self.effect();
-        s.client.ddl.filling = Some(Box::new(Command::FinishJob { job, effect }));
-        let original_mode = s.client.transactions.mode;
-        if s.client.transaction_mode(&s.worker) == TransactionMode::Compensating {
+        session.client.ddl.filling = Some(Box::new(Command::FinishJob { job, effect }));
+        let original_mode = session.client.transactions.mode;
+        if session.client.transaction_mode(&session.worker) == TransactionMode::Compensating {
             // A table with a DDL job has no undo log. It needs none: partial contents are never visible.
-            s.client.transactions.mode = Some(TransactionMode::BestEffort);
+            session.client.transactions.mode = Some(TransactionMode::BestEffort);
         }
-        let mut done = rows(s).await;
+        let mut done = rows(session).await;
         let succeeded =
             |done: &ExecResult| done.as_ref().is_ok_and(|outcome| outcome.error.is_none());
         if succeeded(&done)
-            && let Err(stop) = self.finish(s).await
+            && let Err(stop) = self.finish(session).await
         {
             done = Err(stop);
         }
-        s.client.transactions.mode = original_mode;
-        s.client.ddl.filling = None;
+        session.client.transactions.mode = original_mode;
+        session.client.ddl.filling = None;
         if !succeeded(&done) {
-            s.branches.rollback_all().await;
-            DdlExecutor::of(s)
+            session.branches.rollback_all().await;
+            DdlExecutor::of(session)
                 .discard_pending_table(&mut self.job)
                 .await;
         }
@@ -188,10 +188,10 @@ impl PendingTable {
         Effect::put_indexed_table(&self.table, &self.index_tables)
     }
 
-    async fn finish(&self, s: &mut Session) -> Result<(), ExecError> {
+    async fn finish(&self, session: &mut Session) -> Result<(), ExecError> {
         // Commit even with autocommit off: the table and its rows appear together.
-        control::commit_all(s).await?;
-        let mut executor = DdlExecutor::of(s);
+        control::commit_all(session).await?;
+        let mut executor = DdlExecutor::of(session);
         let now = executor.worker.shared.meta.watch().borrow().clone();
         let has_it = |id| self.job.shards.iter().any(|(shard, _)| shard == id);
         let needs_it =

@@ -26,55 +26,61 @@ const INTERIM: &str = "__shardwright_new";
 /// Runs the statement on the session's connection to shard `owner`. Returns `None` unless the new table and
 /// all source tables are on that shard.
 pub(crate) async fn run(
-    s: &mut Session,
-    t: &CreateTable,
+    session: &mut Session,
+    table: &CreateTable,
     owner: ShardId,
     run: Run<'_>,
 ) -> Option<ExecResult> {
-    let (parts, at) = split_statement(s, t, run)?;
+    let (parts, at) = split_statement(session, table, run)?;
     let name = &parts.name;
     if run.catalog.default_shard(Some(&name.database)) != Some(owner)
         || run.catalog.tables.contains_key(name)
-        || !is_single_shard(s, t, name, at, run)
+        || !is_single_shard(session, table, name, at, run)
         || run.plan.flags.uses_session_values()
         || run.plan.flags.named_locks
-        || s.branches.locked().next().is_some()
+        || session.branches.locked().next().is_some()
     {
         return None;
     }
     let text = parts.splittable_text(run);
-    let settings = definition_settings(s, true);
+    let settings = definition_settings(session, true);
     let run = Run { text: &text, ..run };
     let interim = quote_qualified(&name.database, INTERIM);
     let new = NewTable {
         temporary: true,
         ..NewTable::default()
     };
-    let text = new.text(&interim, behind_name(s, run)?);
-    let create = async |s: &mut Session| {
+    let text = new.text(&interim, behind_name(session, run)?);
+    let create = async |session: &mut Session| {
         check_definition(run.text, &run.lexed.tokens, false)?;
-        control::commit_all(s).await?;
-        let ran = run_query(s, owner, &text, run).await;
+        control::commit_all(session).await?;
+        let ran = run_query(session, owner, &text, run).await;
         let (ok, warnings) = ran.map_err(|stop| parts.map_error(stop, run))?;
-        let insert_id = s.branches.held(owner)?.conn()?.last_insert_id().await?;
-        let copied = copy(s, t, owner, &interim, run).await;
-        s.branches
+        let insert_id = session
+            .branches
+            .held(owner)?
+            .conn()?
+            .last_insert_id()
+            .await?;
+        let copied = copy(session, table, owner, &interim, run).await;
+        session
+            .branches
             .held(owner)?
             .idle_conn()?
             .drop_temporary_tables(&[interim])
             .await?;
-        control::commit_all(s).await?;
+        control::commit_all(session).await?;
         copied.map(|_| Outcome {
             insert_id,
-            ..send_ok(s, ok, warnings, run)
+            ..send_ok(session, ok, warnings, run)
         })
     };
-    Some(run_with_variables(s, &settings, create).await)
+    Some(run_with_variables(session, &settings, create).await)
 }
 
 /// Returns the text that follows the name of the new table.
-fn behind_name<'t>(s: &Session, run: Run<'t>) -> Option<&'t str> {
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, s.client.settings.mode);
+fn behind_name<'t>(session: &Session, run: Run<'t>) -> Option<&'t str> {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
     while !c.eat("TABLE") {
         c.next()?;
     }
@@ -88,22 +94,24 @@ fn behind_name<'t>(s: &Session, run: Run<'t>) -> Option<&'t str> {
 }
 
 async fn run_query(
-    s: &mut Session,
+    session: &mut Session,
     owner: ShardId,
     text: &str,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    let branch = s
+    let branch = session
         .branches
-        .acquire(&s.worker, &s.client, owner, true)
+        .acquire(&session.worker, &session.client, owner, true)
         .await?;
     branch.pins.temporary_tables = true;
-    branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
-    let ok = leased::run_command(s, owner, async |conn| conn.run(text).await)
+    branch
+        .conn()?
+        .plan_last_insert_id(session.client.last.insert_id);
+    let ok = leased::run_command(session, owner, async |conn| conn.run(text).await)
         .await
         .map(|a| a.ok.unwrap_or_default());
-    let warnings = diagnostics::fetch(s.branches.held(owner)?.idle_conn()?).await?;
-    user_variables::sync(s, owner, &user_variables::names_in(run)).await?;
+    let warnings = diagnostics::fetch(session.branches.held(owner)?.idle_conn()?).await?;
+    user_variables::sync(session, owner, &user_variables::names_in(run)).await?;
     let ok = ok?;
     let ok = OkPacket {
         affected_rows: ok.affected_rows,
@@ -116,34 +124,40 @@ async fn run_query(
 
 /// Creates the new table with the definition and rows of the temporary table.
 async fn copy(
-    s: &mut Session,
-    t: &CreateTable,
+    session: &mut Session,
+    create_table: &CreateTable,
     owner: ShardId,
     interim: &str,
     run: Run<'_>,
 ) -> ExecResult {
-    let source = TableName::new(DdlExecutor::of(s).full_name(&t.table)?.database, INTERIM);
-    let conn = s.branches.held(owner)?.conn()?;
+    let source = TableName::new(
+        DdlExecutor::of(session)
+            .full_name(&create_table.table)?
+            .database,
+        INTERIM,
+    );
+    let conn = session.branches.held(owner)?.conn()?;
     let definition = schema::exact_definition::definition(conn, &source).await?;
-    let table = t.table.quoted();
+    let table = create_table.table.quoted();
     let definition = schema::for_mode(
         schema::show_create::table_body(&definition),
-        s.client.settings.mode,
+        session.client.settings.mode,
     );
-    let pending = create_pending(s, &NewTable::default().text(&table, &definition), run).await?;
+    let pending =
+        create_pending(session, &NewTable::default().text(&table, &definition), run).await?;
     let columns = pending.table.definition.columns.iter();
     let stored = quote_names(columns.filter(|c| c.generated.is_none()).map(|c| &c.name));
-    let rows = async |s: &mut Session| {
-        let copied = leased::run_command(s, owner, async |conn| {
+    let rows = async |session: &mut Session| {
+        let copied = leased::run_command(session, owner, async |conn| {
             conn.copy_rows(interim, &table, &stored).await
         });
         if let Err(e) = copied.await {
-            s.check_after_error(&[owner]).await;
+            session.check_after_error(&[owner]).await;
             return Err(e.into());
         }
         // With autocommit off, the copy has started a transaction.
-        s.branches.release_idle();
+        session.branches.release_idle();
         Ok(Outcome::quiet())
     };
-    pending.fill(s, rows).await
+    pending.fill(session, rows).await
 }

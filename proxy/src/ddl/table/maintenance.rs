@@ -31,9 +31,9 @@ struct TableResult {
 
 /// Runs the statement on each shard in turn for the tables it has, and merges the results into those of a
 /// single server.
-pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, names: &[ObjectName], run: Run<'_>) -> ExecResult {
     for name in names {
-        let database = name.database.as_deref().or(s.client.database.name());
+        let database = name.database.as_deref().or(session.client.database.name());
         if let Some(database) = database.filter(|d| is_unfilled(run.catalog, d, &name.name)) {
             return Err(ClientError::no_such_table(database, &name.name).into());
         }
@@ -42,11 +42,11 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
     let checksum = first.is_some_and(|t| router::parse::tokens::is_word(run.text, *t, b"CHECKSUM"));
     // CHECKSUM TABLE only reads and causes no implicit commit.
     if !checksum {
-        control::commit_all(s).await?;
+        control::commit_all(session).await?;
     }
     let tables = names.iter().map(|name| match missing_database(name, run) {
         Some(database) if checksum => Ok(TableResult::missing(database, name)),
-        _ => locate_table(s, name, run),
+        _ => locate_table(session, name, run),
     });
     let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
     if checksum && tables.iter().any(|t| t.is_adapted) {
@@ -56,7 +56,7 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
     let shards = BTreeSet::from_iter(tables.iter().flat_map(|t| t.shards.clone()));
     let same_shards = tables.iter().all(|t| t.shards.len() == shards.len());
     if let (Some(&shard), 1, true) = (shards.first(), shards.len(), same_shards) {
-        return leased::run(s, shard, None, run).await;
+        return leased::run(session, shard, None, run).await;
     }
     let list = if same_shards {
         None
@@ -71,7 +71,13 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
     for shard in shards {
         let is_here = |t: &TableResult| t.shards.contains(&shard);
         let own = list.as_ref().map(|l| l.with_only(|n| is_here(&tables[n])));
-        let part = query_shard(s, shard, own.as_deref().unwrap_or(run.text), &mut warnings).await?;
+        let part = query_shard(
+            session,
+            shard,
+            own.as_deref().unwrap_or(run.text),
+            &mut warnings,
+        )
+        .await?;
         let mut here = tables.iter_mut().filter(|t| is_here(t));
         for rows in part.rows.chunk_by(|a, b| a.first() == b.first()) {
             match here.next() {
@@ -85,11 +91,11 @@ pub(crate) async fn run(s: &mut Session, names: &[ObjectName], run: Run<'_>) -> 
         all.columns = part.columns;
     }
     if checksum {
-        add_missing(s, names, &tables, &mut all, &mut warnings, run);
+        add_missing(session, names, &tables, &mut all, &mut warnings, run);
     }
     let rows = tables.into_iter().flat_map(|t| t.rows);
     all.rows = rows.chain(extra_rows).collect();
-    Ok(show::send_partial_result(s, all, warnings, run))
+    Ok(show::send_partial_result(session, all, warnings, run))
 }
 
 impl TableResult {
@@ -112,7 +118,7 @@ fn missing_database<'n>(name: &'n ObjectName, run: Run<'_>) -> Option<&'n str> {
 
 /// Adds the server's warnings for tables in missing databases. Each table without a checksum has one.
 fn add_missing(
-    s: &Session,
+    session: &Session,
     names: &[ObjectName],
     tables: &[TableResult],
     all: &mut ResultSet,
@@ -133,7 +139,9 @@ fn add_missing(
     for (at, (name, _)) in without.enumerate() {
         let error = match missing_database(name, run) {
             None => continue,
-            Some(d) if s.worker.flavor.get().mariadb => ClientError::no_such_table(d, &name.name),
+            Some(d) if session.worker.flavor.get().mariadb => {
+                ClientError::no_such_table(d, &name.name)
+            }
             Some(d) => ClientError::unknown_database(d),
         };
         let condition = (
@@ -148,18 +156,18 @@ fn add_missing(
 
 /// Finds a table's shards. For a table that is not in the catalog, the default shard responds.
 fn locate_table(
-    s: &mut Session,
+    session: &mut Session,
     name: &ObjectName,
     run: Run<'_>,
 ) -> Result<TableResult, ExecError> {
-    let executor = DdlExecutor::of(s);
+    let executor = DdlExecutor::of(session);
     let found = executor.table(name);
     let is_adapted = found.as_ref().is_ok_and(|(_, t)| {
         t.placement != catalog::Placement::Reference && run.catalog.is_adapted(&t.placement)
     });
     let (shards, is_sharded) = match found {
         Ok((_, table)) => (executor.shards_of(&table), table.sharding().is_some()),
-        Err(_) => (vec![default_shard(s, run.catalog)?], false),
+        Err(_) => (vec![default_shard(session, run.catalog)?], false),
     };
     Ok(TableResult {
         shards,
@@ -171,13 +179,13 @@ fn locate_table(
 
 /// Runs `text` on the session's connection, which may hold the table locks, and adds any new warnings.
 async fn query_shard(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     text: &[u8],
     warnings: &mut Diagnostics,
 ) -> Result<ResultSet, ExecError> {
-    let part = leased::query_rows(s, shard, &String::from_utf8_lossy(text)).await?;
-    let mut fetched = diagnostics::fetch(s.branches.held(shard)?.conn()?).await?;
+    let part = leased::query_rows(session, shard, &String::from_utf8_lossy(text)).await?;
+    let mut fetched = diagnostics::fetch(session.branches.held(shard)?.conn()?).await?;
     fetched
         .conditions
         .retain(|c| !warnings.conditions.contains(c));

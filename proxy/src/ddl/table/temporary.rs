@@ -17,12 +17,12 @@ use sql::{ObjectName, Op, TokenKind};
 
 /// Returns the shard on which the session has, or may have, the statement's temporary tables. Stored programs
 /// can create them on any shard they run on.
-async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecError> {
-    let shards = owning_shards(s);
+async fn shard_of(session: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecError> {
+    let shards = owning_shards(session);
     if shards.len() > 1 {
         for shard in &shards {
             for table in existing_tables(ddl) {
-                if definition(s, *shard, table).await?.is_some() {
+                if definition(session, *shard, table).await?.is_some() {
                     return Ok(Some(*shard));
                 }
             }
@@ -33,30 +33,32 @@ async fn shard_of(s: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecErr
 
 /// Runs a statement that involves temporary tables; `None` if it involves none.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     ddl: &Ddl,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let Some(shard) = shard_of(s, ddl).await? else {
+    let Some(shard) = shard_of(session, ddl).await? else {
         return Ok(None);
     };
     match ddl {
         Ddl::DropTable {
             temporary: true, ..
-        } => leased::run(s, shard, None, run).await.map(Some),
-        Ddl::DropTable { tables, .. } => run_if_temporary(s, shard, tables.iter(), ddl, run).await,
+        } => leased::run(session, shard, None, run).await.map(Some),
+        Ddl::DropTable { tables, .. } => {
+            run_if_temporary(session, shard, tables.iter(), ddl, run).await
+        }
         // MySQL's RENAME TABLE applies to permanent tables only.
-        Ddl::RenameTable { pairs, .. } if s.worker.flavor.get().mariadb => {
-            run_if_temporary(s, shard, pairs.iter().map(|(from, _)| from), ddl, run).await
+        Ddl::RenameTable { pairs, .. } if session.worker.flavor.get().mariadb => {
+            run_if_temporary(session, shard, pairs.iter().map(|(from, _)| from), ddl, run).await
         }
         Ddl::AlterTable { table, .. }
         | Ddl::Truncate(table)
         | Ddl::CreateIndex { table, .. }
         | Ddl::DropIndex(table) => {
-            run_if_temporary(s, shard, std::iter::once(table), ddl, run).await
+            run_if_temporary(session, shard, std::iter::once(table), ddl, run).await
         }
-        Ddl::CreateTable(t) if !t.temporary => create_from_temporary(s, shard, t, run).await,
-        Ddl::CreateView { .. } => reject_temporary_use(s, shard, run)
+        Ddl::CreateTable(t) if !t.temporary => create_from_temporary(session, shard, t, run).await,
+        Ddl::CreateView { .. } => reject_temporary_use(session, shard, run)
             .await
             .and_then(|refusal| refusal.map_or(Ok(None), Err)),
         _ => Ok(None),
@@ -64,7 +66,7 @@ pub(crate) async fn run(
 }
 
 async fn run_if_temporary<'t>(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     tables: impl Iterator<Item = &'t ObjectName>,
     ddl: &Ddl,
@@ -73,7 +75,7 @@ async fn run_if_temporary<'t>(
     let mut temporary = Vec::new();
     let mut permanent = Vec::new();
     for table in tables {
-        match definition(s, shard, table).await? {
+        match definition(session, shard, table).await? {
             Some(_) => temporary.push(table),
             None => permanent.push(table.clone()),
         }
@@ -84,74 +86,74 @@ async fn run_if_temporary<'t>(
     let is_rename = |action: &AlterAction| matches!(action, AlterAction::RenameTo(_));
     let renames = matches!(ddl, Ddl::RenameTable { .. })
         || matches!(ddl, Ddl::AlterTable { actions, .. } if actions.iter().any(is_rename));
-    if renames && s.worker.flavor.get().mariadb {
+    if renames && session.worker.flavor.get().mariadb {
         return Err(DdlError::TemporaryTableRename.into());
     }
-    control::commit_all(s).await?;
+    control::commit_all(session).await?;
     if permanent.is_empty() {
-        return Ok(Some(leased::run(s, shard, None, run).await?));
+        return Ok(Some(leased::run(session, shard, None, run).await?));
     }
     let Ddl::DropTable { if_exists, .. } = ddl else {
         return Err(DdlError::TemporaryTableShard.into());
     };
     // Drop the permanent tables first: if that fails, the temporary ones are still intact.
-    let mut executor = DdlExecutor::of(s);
+    let mut executor = DdlExecutor::of(session);
     executor.drop_tables(&permanent, *if_exists).await?;
     let DdlExecutor { ok, notes, .. } = executor;
     let names: Vec<_> = temporary.iter().map(|t| t.quoted()).collect();
-    let conn = s.branches.held(shard)?.conn()?;
+    let conn = session.branches.held(shard)?.conn()?;
     conn.drop_temporary_tables(&names).await?;
-    Ok(Some(crate::ddl::send_ok(s, ok, notes, run)))
+    Ok(Some(crate::ddl::send_ok(session, ok, notes, run)))
 }
 
 /// Creates a permanent table from a temporary one. LIKE is expanded to the full definition; rows can be
 /// copied only on the connection that owns the temporary table.
 async fn create_from_temporary(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
-    t: &CreateTable,
+    table: &CreateTable,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let Some(like) = &t.like else {
-        if t.query.is_some()
-            && let Some(refusal) = reject_temporary_use(s, shard, run).await?
+    let Some(like) = &table.like else {
+        if table.query.is_some()
+            && let Some(refusal) = reject_temporary_use(session, shard, run).await?
         {
-            let created = Box::pin(create_select_session::run(s, t, shard, run)).await;
+            let created = Box::pin(create_select_session::run(session, table, shard, run)).await;
             return created.ok_or(refusal)?.map(Some);
         }
         return Ok(None);
     };
-    let Some(mut definition) = definition(s, shard, like).await? else {
+    let Some(mut definition) = definition(session, shard, like).await? else {
         return Ok(None);
     };
     if schema::exact_definition::may_be_inexact(&definition) {
-        let like = DdlExecutor::of(s).full_name(like)?;
+        let like = DdlExecutor::of(session).full_name(like)?;
         // Reading the exact definition needs a temporary table, which a transaction may not allow.
-        control::commit_all(s).await?;
-        let conn = s
+        control::commit_all(session).await?;
+        let conn = session
             .branches
-            .acquire(&s.worker, &s.client, shard, false)
+            .acquire(&session.worker, &session.client, shard, false)
             .await?
             .conn()?;
         definition = schema::exact_definition::definition(conn, &like).await?;
     }
     let new = NewTable {
-        or_replace: t.or_replace,
+        or_replace: table.or_replace,
         temporary: false,
-        if_not_exists: t.if_not_exists,
+        if_not_exists: table.if_not_exists,
     };
-    let mode = s.client.settings.mode;
+    let mode = session.client.settings.mode;
     let definition = schema::for_mode(schema::show_create::table_body(&definition), mode);
-    let definition = create_select::with_rule(&definition, t, run);
-    let text = new.text(&t.table.quoted(), &definition);
-    control::commit_all(s).await?;
-    let (ok, notes) = create_select::create(s, &text, run).await?;
-    Ok(Some(crate::ddl::send_ok(s, ok, notes, run)))
+    let definition = create_select::with_rule(&definition, table, run);
+    let text = new.text(&table.table.quoted(), &definition);
+    control::commit_all(session).await?;
+    let (ok, notes) = create_select::create(session, &text, run).await?;
+    Ok(Some(crate::ddl::send_ok(session, ok, notes, run)))
 }
 
 /// Returns an error if the statement uses a temporary table, which other connections cannot see.
 async fn reject_temporary_use(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<ExecError>, ExecError> {
@@ -167,7 +169,7 @@ async fn reject_temporary_use(
     };
     let names: Vec<ObjectName> = (0..tokens.len()).filter_map(object).collect();
     for name in &names {
-        if definition(s, shard, name).await?.is_some() {
+        if definition(session, shard, name).await?.is_some() {
             let table = name.name.clone();
             return Ok(Some(DdlError::FromTemporary { table }.into()));
         }
@@ -177,13 +179,13 @@ async fn reject_temporary_use(
 
 /// Refuses a temporary table that would shadow a table stored on other shards, where it would not be visible.
 pub(crate) fn check_name(
-    s: &mut Session,
-    t: &CreateTable,
+    session: &mut Session,
+    table: &CreateTable,
     owner: ShardId,
 ) -> Result<(), ExecError> {
-    let executor = DdlExecutor::of(s);
+    let executor = DdlExecutor::of(session);
     let hidden = executor
-        .full_name(&t.table)
+        .full_name(&table.table)
         .ok()
         .and_then(|n| executor.find(&n));
     match hidden.map(|t| t.placement.clone()) {

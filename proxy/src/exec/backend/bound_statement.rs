@@ -182,14 +182,14 @@ const PREPARE_SETTINGS: [&str; 16] = [
 ];
 
 /// Returns the worker's statement cache key for a text under the session's settings.
-pub(crate) fn statement_key(s: &Session, text: &[u8], database: Option<&Rc<str>>) -> u64 {
+pub(crate) fn statement_key(session: &Session, text: &[u8], database: Option<&Rc<str>>) -> u64 {
     let mut key = Vec::with_capacity(text.len() + 64);
     key.extend_from_slice(text);
     key.push(0xff);
     key.extend_from_slice(database.map_or("", |d| d).as_bytes());
     key.push(0xff);
     // Include the settings that the server uses at prepare time.
-    let settings = &s.client.settings.plain;
+    let settings = &session.client.settings.plain;
     for name in settings.names().filter(|n| PREPARE_SETTINGS.contains(n)) {
         for part in [name, settings.get(name).unwrap_or_default()] {
             key.extend_from_slice(part.as_bytes());
@@ -197,6 +197,6 @@ pub(crate) fn statement_key(s: &Session, text: &[u8], database: Option<&Rc<str>>
         }
     }
     // Extended metadata changes the column definitions that a server returns.
-    key.push(u8::from(s.client.class.extended_metadata));
-    s.worker.texts.number(&key)
+    key.push(u8::from(session.client.class.extended_metadata));
+    session.worker.texts.number(&key)
 }

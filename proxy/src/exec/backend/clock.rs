@@ -12,9 +12,9 @@ pub(crate) fn now_text() -> Option<String> {
 
 /// Returns one timestamp for all shards and steps of a statement, or `None` if the session has set
 /// `timestamp`, which all shards then have.
-pub(crate) fn common_time(s: &Session) -> Option<String> {
-    let clock = s.client.settings.all.get("timestamp");
+pub(crate) fn common_time(session: &Session) -> Option<String> {
+    let clock = session.client.settings.all.get("timestamp");
     let clock = clock.and_then(|t| t.parse::<f64>().ok());
-    let time = s.client.statement.time.get_or_init(now_text).clone();
+    let time = session.client.statement.time.get_or_init(now_text).clone();
     time.filter(|_| clock.is_none_or(|t| t <= 0.0))
 }

@@ -8,14 +8,14 @@ use catalog::ShardId;
 
 /// Records the cursor that an execution opened on a shard, or that it opened none (`uses` is `None`).
 pub(crate) fn note_cursor(
-    s: &mut Session,
+    session: &mut Session,
     statement: &ClientStatement,
     key: u64,
     shard: ShardId,
     uses: Option<EpochGuard>,
 ) -> Result<(), ExecError> {
     let open = uses.is_some();
-    let branch = s.branches.get(shard).filter(|_| open);
+    let branch = session.branches.get(shard).filter(|_| open);
     let id = match branch {
         // The cursor takes ownership of its statement: cache eviction or another execution would close it.
         Some(branch) => branch.conn()?.prepared.take(key),
@@ -25,29 +25,33 @@ pub(crate) fn note_cursor(
     let uses = uses.filter(|_| id.is_some());
     statement.cursor_epoch.set(uses);
     if id.is_none() {
-        unpin(s, shard);
+        unpin(session, shard);
     }
     Ok(())
 }
 
 /// Closes the cursor of a statement, if one is open.
-pub(crate) fn close_cursor(s: &mut Session, statement: &ClientStatement) {
+pub(crate) fn close_cursor(session: &mut Session, statement: &ClientStatement) {
     let Some((shard, cursor)) = statement.cursor.take() else {
         return;
     };
     statement.cursor_epoch.take();
-    if let Some(conn) = s.branches.get(shard).and_then(|b| b.lease.conn().ok()) {
+    if let Some(conn) = session
+        .branches
+        .get(shard)
+        .and_then(|b| b.lease.conn().ok())
+    {
         conn.queue_close(cursor);
     }
-    unpin(s, shard);
+    unpin(session, shard);
 }
 
 /// Unpins the connection unless another cursor is open on it.
-fn unpin(s: &mut Session, shard: ShardId) {
-    if s.client.statements.has_cursor_on(shard) {
+fn unpin(session: &mut Session, shard: ShardId) {
+    if session.client.statements.has_cursor_on(shard) {
         return;
     }
-    if let Some(branch) = s.branches.get(shard) {
+    if let Some(branch) = session.branches.get(shard) {
         branch.pins.cursor = false;
     }
 }

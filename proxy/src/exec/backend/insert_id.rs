@@ -40,10 +40,10 @@ pub(super) fn must_be_read(flags: StatementFlags, end: &RelayEnd) -> bool {
 }
 
 /// Returns true if an INSERT's values show that the server generates no id, which saves a round trip.
-pub(super) fn stays_unchanged(s: &Session, request: &Request, run: Run<'_>) -> bool {
+pub(super) fn stays_unchanged(session: &Session, request: &Request, run: Run<'_>) -> bool {
     // A temporary table may shadow the planned one; a bulk execution has rows besides the first.
-    let is_as_planned = s.branches.iter().all(|b| b.pins.is_empty());
+    let is_as_planned = session.branches.iter().all(|b| b.pins.is_empty());
     let is_one = !matches!(request, Request::Bulk(_)) && !run.wants_cursor();
-    let args = run.route_context(s).args;
+    let args = run.route_context(session).args;
     is_as_planned && is_one && run.plan.given_ids.preserve_last_insert_id(&args)
 }

@@ -39,18 +39,18 @@ const DURING_COMMIT: u16 = 1180;
 /// Runs the statement, with session values substituted if needed. `pin` is the reason, if any, to keep the
 /// connection with the session.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     pin: Option<Pin>,
     run: Run<'_>,
 ) -> ExecResult {
-    let request = request(s, run);
-    run_request(s, shard, (request, pin, run.plan.flags), run).await
+    let request = request(session, run);
+    run_request(session, shard, (request, pin, run.plan.flags), run).await
 }
 
 /// Runs a write request in place of the statement, and copies the user variables it assigns to the session.
 pub(crate) async fn write(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     request: &Request,
     run: Run<'_>,
@@ -61,46 +61,52 @@ pub(crate) async fn write(
         status_set: run.more,
         ..Default::default()
     };
-    let (done, _) = exchange(s, shard, request, flags, options).await?;
+    let (done, _) = exchange(session, shard, request, flags, options).await?;
     if writes && !flags.stored_code {
-        Box::pin(sync_assigned(s, shard, run)).await?;
+        Box::pin(sync_assigned(session, shard, run)).await?;
     }
     Ok(done)
 }
 
 /// Copies assigned user variables to the session, also after an error: earlier assignments persist.
-async fn sync_assigned(s: &mut Session, shard: ShardId, run: Run<'_>) -> Result<(), ExecError> {
-    let in_transaction = s.branches.in_transaction();
+async fn sync_assigned(
+    session: &mut Session,
+    shard: ShardId,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    let in_transaction = session.branches.in_transaction();
     let names = user_variables::names_in(run);
-    let synced = user_variables::sync(s, shard, &names).await;
-    after_response(s, in_transaction, synced).map(drop)
+    let synced = user_variables::sync(session, shard, &names).await;
+    after_response(session, in_transaction, synced).map(drop)
 }
 
 /// Like [`run`], for a request that replaces the statement, with its own pin and flags.
 pub(crate) async fn run_request(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     (request, pin, mut flags): (Request, Option<Pin>, StatementFlags),
     run: Run<'_>,
 ) -> ExecResult {
-    check_local_file(s, run)?;
+    check_local_file(session, run)?;
     flags.session_values = false;
     flags.diagnostics = false;
     // LOAD DATA assigns the variables in its column list.
     let loads = flags.loads && flags.reads_user_variables;
     let writes = std::mem::take(&mut flags.writes_user_variables) || loads;
     let assigned = writes && !flags.stored_code;
-    let keeps_id = flags.gives_id && insert_id::stays_unchanged(s, &request, run);
+    let keeps_id = flags.gives_id && insert_id::stays_unchanged(session, &request, run);
     if keeps_id {
         flags.gives_id = false;
         flags.last_insert_id = false;
     }
     if let Some(pin) = pin {
         // Pin first, or the connection would be released when the response ends.
-        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+        let acquired = session
+            .branches
+            .acquire(&session.worker, &session.client, shard, false);
         acquired.await?.pins.add(pin);
     }
-    let running = s.client.statement.running.as_ref();
+    let running = session.client.statement.running.as_ref();
     let options = RelayOptions {
         sink: run.sink,
         status_set: run.more,
@@ -112,7 +118,7 @@ pub(crate) async fn run_request(
     let cursor = run.bound.filter(|_| run.wants_cursor());
     match cursor.and_then(|bound| Some((bound.cursor_owner?, bound.key))) {
         None => {
-            let (mut outcome, end) = exchange(s, shard, &request, flags, options).await?;
+            let (mut outcome, end) = exchange(session, shard, &request, flags, options).await?;
             outcome.insert_id = outcome.insert_id.filter(|_| !keeps_id);
             if outcome.error.is_none() {
                 run.plan
@@ -120,14 +126,14 @@ pub(crate) async fn run_request(
                     .record_dedicated_run(end.micros, end.bytes, end.warnings);
             }
             if assigned {
-                Box::pin(sync_assigned(s, shard, run)).await?;
+                Box::pin(sync_assigned(session, shard, run)).await?;
             }
             Ok(outcome)
         }
         Some((statement, key)) => {
-            close_cursor(s, statement);
+            close_cursor(session, statement);
             let variables = flags.reads_user_variables || flags.stored_code;
-            let pins = &mut s.acquire_to_read(shard, variables).await?.pins;
+            let pins = &mut session.acquire_to_read(shard, variables).await?.pins;
             pins.cursor = true;
             // Rows fetched later may assign more variables.
             pins.user_variables |= assigned;
@@ -135,21 +141,21 @@ pub(crate) async fn run_request(
                 expect: Expect::Cursor,
                 ..options
             };
-            let (outcome, end) = exchange(s, shard, &request, flags, options).await?;
+            let (outcome, end) = exchange(session, shard, &request, flags, options).await?;
             let open = outcome.error.is_none() && end.status & SERVER_STATUS_CURSOR_EXISTS != 0;
-            let uses = open.then(|| run.track_catalog_use(s));
-            note_cursor(s, statement, key, shard, uses)?;
+            let uses = open.then(|| run.track_catalog_use(session));
+            note_cursor(session, statement, key, shard, uses)?;
             Ok(outcome)
         }
     }
 }
 
 /// Refuses LOAD DATA LOCAL for a client without the `CLIENT_LOCAL_FILES` capability.
-pub(crate) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), ExecError> {
-    if !run.plan.flags.loads_local_file || s.io.capabilities & CLIENT_LOCAL_FILES != 0 {
+pub(crate) fn check_local_file(session: &Session, run: Run<'_>) -> Result<(), ExecError> {
+    if !run.plan.flags.loads_local_file || session.io.capabilities & CLIENT_LOCAL_FILES != 0 {
         return Ok(());
     }
-    Err(if s.worker.flavor.get().mariadb {
+    Err(if session.worker.flavor.get().mariadb {
         WriteError::LocalInfile.into()
     } else {
         WriteError::LocalData.into()
@@ -157,26 +163,26 @@ pub(crate) fn check_local_file(s: &Session, run: Run<'_>) -> Result<(), ExecErro
 }
 
 /// Builds the request for the statement, with session functions replaced by their values if needed.
-pub(crate) fn request(s: &Session, run: Run<'_>) -> Request {
+pub(crate) fn request(session: &Session, run: Run<'_>) -> Request {
     // Replace DATABASE() too if connections have no database, or cannot leave the one they are in.
-    let database = &s.client.database;
-    let may_be_in_one = database.name().is_none() && !s.branches.are_unused();
+    let database = &session.client.database;
+    let may_be_in_one = database.name().is_none() && !session.branches.are_unused();
     if !run.plan.flags.uses_session_values()
         && database.name_if_not_on_servers().is_none()
         && !may_be_in_one
     {
         return run.request();
     }
-    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
-    request_with(s, run, text)
+    let text = session_functions::replace(session, run.text, &run.lexed.tokens);
+    request_with(session, run, text)
 }
 
 /// Builds a request for another text with the statement's parameters.
-pub(crate) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request {
+pub(crate) fn request_with(session: &Session, run: Run<'_>, text: Vec<u8>) -> Request {
     match run.bound {
         None => Request::Query(text.into()),
         Some(b) => {
-            let key = statement_key(s, &text, s.client.database.on_servers());
+            let key = statement_key(session, &text, session.client.database.on_servers());
             b.request_with(text, key)
         }
     }
@@ -184,7 +190,7 @@ pub(crate) fn request_with(s: &Session, run: Run<'_>, text: Vec<u8>) -> Request 
 
 /// Runs a request on one shard, relays the response to the sink, and returns the outcome.
 pub(crate) async fn exchange(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     request: &Request,
     flags: StatementFlags,
@@ -192,24 +198,24 @@ pub(crate) async fn exchange(
 ) -> Result<(Outcome, RelayEnd), ExecError> {
     // The input of a write must see the same time as the write.
     let shares_clock = flags.clock && flags.locking && !options.sink.is_client();
-    let time = shares_clock.then(|| common_time(s)).flatten();
-    if let Err(err) = send(s, shard, request, (flags, time.as_deref())).await? {
-        s.check_after_error(&[shard]).await;
+    let time = shares_clock.then(|| common_time(session)).flatten();
+    if let Err(err) = send(session, shard, request, (flags, time.as_deref())).await? {
+        session.check_after_error(&[shard]).await;
         return Err(ExecError::Server(err));
     }
     let started = Instant::now();
-    let pool = s.branches.held(shard)?.lease.pool().clone();
+    let pool = session.branches.held(shard)?.lease.pool().clone();
     let known_effects = options.known_effects;
     options.may_write = !flags.changes_nothing;
-    let mut end = relay_on(s, shard, options).await?;
+    let mut end = relay_on(session, shard, options).await?;
     if known_effects {
-        s.branches.held(shard)?.conn()?.mark_state_known();
+        session.branches.held(shard)?.conn()?.mark_state_known();
     }
     end.micros = started.elapsed().as_micros() as u64;
     pool.leased_latency.note(end.micros as f64);
-    let in_transaction = s.branches.in_transaction();
-    let applied = apply_response(s, shard, &end, flags).await;
-    let applied = after_response(s, in_transaction, applied)?;
+    let in_transaction = session.branches.in_transaction();
+    let applied = apply_response(session, shard, &end, flags).await;
+    let applied = after_response(session, in_transaction, applied)?;
     let is_lost = applied.is_none();
     let mut outcome = applied.unwrap_or_else(|| end.outcome());
     outcome.insert_id = insert_id::evaluated(outcome.insert_id);
@@ -229,7 +235,7 @@ pub(crate) async fn exchange(
 /// Handles a failure after the shard has responded. The response stands, because the statement may have
 /// committed. If a transaction was lost, the next statement reports it.
 fn after_response<T>(
-    s: &mut Session,
+    session: &mut Session,
     in_transaction: bool,
     done: Result<T, ExecError>,
 ) -> Result<Option<T>, ExecError> {
@@ -239,7 +245,7 @@ fn after_response<T>(
     };
     tracing::warn!(cause, "shard failed after its response was relayed");
     if in_transaction {
-        s.branches.transaction = Transaction::Aborted;
+        session.branches.transaction = Transaction::Aborted;
     }
     Ok(None)
 }
@@ -247,14 +253,14 @@ fn after_response<T>(
 /// Runs a command for a client on the session's existing connection to a shard. There is no timeout, but
 /// KILL and a client disconnect cancel it.
 pub(crate) async fn run_command<T>(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ShardError> {
-    let io = &s.io;
-    let info = &s.client.info;
+    let io = &session.io;
+    let info = &session.client.info;
     let lost = || ShardError::from(AvailabilityError::Disconnected);
-    let branch = s.branches.get(shard).ok_or_else(lost)?;
+    let branch = session.branches.get(shard).ok_or_else(lost)?;
     let login = branch.lease.login();
     let conn = branch.conn()?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
@@ -264,14 +270,14 @@ pub(crate) async fn run_command<T>(
 /// Like [`run_command`], for a read-only command. Acquires the connection, and aborts the transaction if it
 /// is lost.
 pub(crate) async fn ask<T>(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ExecError> {
-    s.acquire_to_read(shard, false).await?;
-    match run_command(s, shard, command).await {
+    session.acquire_to_read(shard, false).await?;
+    match run_command(session, shard, command).await {
         Ok(answer) => Ok(answer),
-        Err(error) => Err(s.branches.abort_unless_server(error).await),
+        Err(error) => Err(session.branches.abort_unless_server(error).await),
     }
 }
 
@@ -300,7 +306,7 @@ pub(crate) fn decode_lossy((columns, rows): TextResult) -> ResultSet {
 
 /// Runs a read-only internal query, and returns its rows as strings.
 pub(crate) async fn query_rows(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     sql: &str,
 ) -> Result<ResultSet, ExecError> {
@@ -309,35 +315,38 @@ pub(crate) async fn query_rows(
         conn.note_possible_locks();
         result
     };
-    ask(s, shard, query).await.map(decode_lossy)
+    ask(session, shard, query).await.map(decode_lossy)
 }
 
 /// Opens the transaction's branch on every shard before a cross-shard read, so that a failure on one shard
 /// leaves no response pending on another.
 pub(crate) async fn acquire_all(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
-    let warming = s.branches.warm_pools(&s.worker, &s.client, shards);
-    cancellable(&s.worker, &s.io, &s.client.info, warming).await?;
-    s.branches.begin_cross_shard_read(&s.client);
+    let warming = session
+        .branches
+        .warm_pools(&session.worker, &session.client, shards);
+    cancellable(&session.worker, &session.io, &session.client.info, warming).await?;
+    session.branches.begin_cross_shard_read(&session.client);
     // An unavailable shard must not cost the session its state on other shards.
-    let has_more = s.branches.in_transaction() || s.branches.iter().any(|b| !b.pins.is_empty());
+    let has_more =
+        session.branches.in_transaction() || session.branches.iter().any(|b| !b.pins.is_empty());
     if !has_more {
         return Ok(());
     }
-    acquire_in_order(s, shards, flags).await
+    acquire_in_order(session, shards, flags).await
 }
 
 async fn acquire_in_order(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
-    let worker = &s.worker;
-    let client = &s.client;
-    let branches = &mut s.branches;
+    let worker = &session.worker;
+    let client = &session.client;
+    let branches = &mut session.branches;
     let variables = flags.reads_user_variables;
     let acquiring = async {
         for shard in shards {
@@ -351,46 +360,52 @@ async fn acquire_in_order(
         }
         Ok(())
     };
-    cancellable(worker, &s.io, &client.info, acquiring).await?
+    cancellable(worker, &session.io, &client.info, acquiring).await?
 }
 
 /// Begins the branches on `shards` and prepares the requests, in parallel. Must follow [`acquire_all`].
 pub(crate) async fn prepare_all(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     requests: &[(ShardId, Request)],
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
-    let in_transaction = s.branches.in_transaction();
+    let in_transaction = session.branches.in_transaction();
     // Outside a transaction, `send` would repeat a pending SET TRANSACTION.
-    if shards.len() < 2 || !in_transaction && s.branches.next.is_some() {
+    if shards.len() < 2 || !in_transaction && session.branches.next.is_some() {
         return Ok(());
     }
     if !in_transaction {
-        acquire_in_order(s, shards, flags).await?;
+        acquire_in_order(session, shards, flags).await?;
     }
-    let branches = &mut s.branches;
+    let branches = &mut session.branches;
     let preparing = async {
         branches.confirm_prefixes(shards).await?;
         prepare_each(branches, requests).await
     };
-    let failed = cancellable(&s.worker, &s.io, &s.client.info, preparing).await??;
+    let failed = cancellable(
+        &session.worker,
+        &session.io,
+        &session.client.info,
+        preparing,
+    )
+    .await??;
     let Some(err) = failed else { return Ok(()) };
-    s.check_after_error(shards).await;
+    session.check_after_error(shards).await;
     Err(ExecError::Server(err))
 }
 
 /// Queues a request on a shard's connection, with NOW() fixed to `time` if given. KILL and a client
 /// disconnect cancel the wait for a connection. The inner error is a failed prepare, meant for the client.
 pub(crate) async fn send(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     request: &Request,
     (flags, time): (StatementFlags, Option<&str>),
 ) -> Result<Result<(), ErrPacket>, ExecError> {
-    let worker = &s.worker;
-    let client = &s.client;
-    let branches = &mut s.branches;
+    let worker = &session.worker;
+    let client = &session.client;
+    let branches = &mut session.branches;
     let variables = flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
     let queued = async {
         let branch = if flags.changes_nothing {
@@ -424,44 +439,44 @@ pub(crate) async fn send(
             Err(e) => Err(branches.abort(e).await),
         }
     };
-    cancellable(worker, &s.io, &client.info, queued).await?
+    cancellable(worker, &session.io, &client.info, queued).await?
 }
 
 /// Relays the pending response on a shard's connection to the sink.
 pub(crate) async fn relay_on(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     mut options: RelayOptions<'_>,
 ) -> Result<RelayEnd, ExecError> {
-    options.tracking = s.client.settings.tracking.clone();
-    let others = s.branches.others_open(shard);
+    options.tracking = session.client.settings.tracking.clone();
+    let others = session.branches.others_open(shard);
     if others {
         options.status_set |= SERVER_STATUS_IN_TRANS;
     }
-    if s.branches.transaction.is_hidden() {
+    if session.branches.transaction.is_hidden() {
         options.status_cleared = SERVER_STATUS_IN_TRANS | SERVER_STATUS_IN_TRANS_READONLY;
     }
     // A caller that sent to several shards watches their lock waits itself.
     let watch = match options.deadlock {
-        None => s.watch_lock_waits_on(Some(shard)),
+        None => session.watch_lock_waits_on(Some(shard)),
         Some(_) => None,
     };
     if let Some(watch) = &watch {
         options.deadlock = Some(watch.victim_flag());
     }
-    let branch = s.branches.held(shard)?;
+    let branch = session.branches.held(shard)?;
     let pool = branch.lease.pool().clone();
     let open = branch.open;
     let conn = branch.conn()?;
     let thread_id = conn.thread_id;
     let account = conn.class.account;
-    let relayed = relay(&mut s.io, conn, &s.client.info, options, &pool).await;
+    let relayed = relay(&mut session.io, conn, &session.client.info, options, &pool).await;
     let was_victim = lock_waits::was_victim(watch).await;
-    let branch = s.branches.held(shard)?;
+    let branch = session.branches.held(shard)?;
     match relayed {
         Ok(end) => {
             if end.killed {
-                count(&s.worker.shared.metrics.statements_cancelled);
+                count(&session.worker.shared.metrics.statements_cancelled);
                 // The KILL may have arrived late and hit the next statement on this connection.
                 let keeps = open || !branch.pins.is_empty();
                 if !keeps || branch.conn()?.absorb_late_kill().await.is_err() {
@@ -472,19 +487,19 @@ pub(crate) async fn relay_on(
             // A statement that finished before the KILL arrived stands, and the client has been told so.
             if was_victim && end.err.is_some() {
                 // The server only killed the statement; roll back on the other shards too.
-                s.branches.rollback_all().await;
+                session.branches.rollback_all().await;
             }
             Ok(end)
         }
         Err(RelayError::Gone) => {
             branch.lease.discard();
             spawn_kill(pool.login.with_account(account), thread_id);
-            count(&s.worker.shared.metrics.statements_cancelled);
+            count(&session.worker.shared.metrics.statements_cancelled);
             Err(ExecError::Gone)
         }
         Err(RelayError::Shard { error, resumable }) => {
             branch.lease.discard();
-            let stop = s.branches.abort(error).await;
+            let stop = session.branches.abort(error).await;
             if resumable {
                 Err(stop)
             } else {
@@ -517,7 +532,7 @@ pub(crate) async fn relay_aside(
 
 /// Updates the session from a relayed response and builds the statement's outcome.
 pub(crate) async fn apply_response(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     end: &RelayEnd,
     flags: StatementFlags,
@@ -525,25 +540,25 @@ pub(crate) async fn apply_response(
     let mut outcome = end.outcome();
     outcome.shards.push(shard);
     if let Some(err) = &end.err {
-        after_error(s, shard, err.code, flags).await;
+        after_error(session, shard, err.code, flags).await;
         if flags.stored_code
-            && let Some(branch) = s.branches.get(shard)
+            && let Some(branch) = session.branches.get(shard)
             && branch.idle_conn().is_ok()
         {
             // An ERR packet does not report earlier warnings or session changes.
-            let conn = s.branches.held(shard)?.conn()?;
+            let conn = session.branches.held(shard)?.conn()?;
             outcome.conditions = diagnostics::fetch(conn).await?.into();
             if flags.preserves_session {
-                state_changes::after_routed_call(s, shard, flags).await?;
+                state_changes::after_routed_call(session, shard, flags).await?;
             } else {
-                state_changes::sync_variables(s, shard, &[]).await?;
-                user_variables::sync_all(s, shard).await?;
+                state_changes::sync_variables(session, shard, &[]).await?;
+                user_variables::sync_all(session, shard).await?;
             }
         }
         return Ok(outcome);
     }
-    s.branches.note_status(shard, end.status);
-    let branch = s.branches.held(shard)?;
+    session.branches.note_status(shard, end.status);
+    let branch = session.branches.held(shard)?;
     branch.pins.user_variables |= flags.writes_user_variables;
     branch.pins.named_locks |= flags.named_locks;
     if flags.stored_code || !flags.keeps_conditions {
@@ -565,7 +580,7 @@ pub(crate) async fn apply_response(
         let id = branch.conn()?.last_insert_id().await?;
         outcome.insert_id = id.or(outcome.insert_id);
     }
-    sync_session_state(s, shard, end, flags).await?;
+    sync_session_state(session, shard, end, flags).await?;
     Ok(outcome)
 }
 
@@ -592,37 +607,37 @@ pub(crate) async fn read_conditions(
 
 /// Reads back the session state that a successful statement has changed, or may have.
 async fn sync_session_state(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     end: &RelayEnd,
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
     if flags.preserves_session {
-        return state_changes::after_routed_call(s, shard, flags).await;
+        return state_changes::after_routed_call(session, shard, flags).await;
     }
-    let conn = s.branches.held(shard)?.conn()?;
+    let conn = session.branches.held(shard)?.conn()?;
     // MySQL reports state changes after a result set only if it ends in an OK packet.
     let unreported = flags.stored_code && end.ok.is_none() && !conn.tracks_all_variables();
     let changed = conn.state_is_unknown() || unreported && !conn.class.deprecate_eof;
     if changed {
-        state_changes::sync_variables(s, shard, &end.session_state).await?;
+        state_changes::sync_variables(session, shard, &end.session_state).await?;
     }
     if flags.stored_code || changed {
-        state_changes::after_stored_code(s, shard, flags.stored_code).await?;
+        state_changes::after_stored_code(session, shard, flags.stored_code).await?;
     }
     Ok(())
 }
 
 /// Checks the transaction after an ERR packet. Variables assigned before the error stay on the connection.
-async fn after_error(s: &mut Session, shard: ShardId, code: u16, flags: StatementFlags) {
-    if let Some(branch) = s.branches.get(shard) {
+async fn after_error(session: &mut Session, shard: ShardId, code: u16, flags: StatementFlags) {
+    if let Some(branch) = session.branches.get(shard) {
         branch.pins.user_variables |= flags.writes_user_variables;
     }
-    if code == DURING_COMMIT && s.branches.in_transaction() {
+    if code == DURING_COMMIT && session.branches.in_transaction() {
         // The storage engine has aborted the transaction, whatever the server reports.
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
     }
-    s.check_after_error(&[shard]).await;
+    session.check_after_error(&[shard]).await;
 }
 
 /// Returns FOUND_ROWS() after `SELECT ... INTO @variable`, which is 0 without a table.

@@ -24,22 +24,22 @@ use wire::reply::ErrPacket;
 
 /// Returns the pipelined connection for a statement, or `None` if it is not eligible.
 pub(crate) fn pipeline(
-    s: &Session,
+    session: &Session,
     shard: ShardId,
     replica: Option<&ReadReplica>,
-    f: &QueryPlan,
+    query: &QueryPlan,
     run: Run<'_>,
 ) -> Option<Rc<Pipeline>> {
     // Pipelined responses are numbered from 1, so they cannot follow another response.
-    let first = run.more == 0 && s.io.seq == 1 && run.sink.is_client();
-    let alone = s.client.settings.autocommit
-        && s.branches.are_unused()
-        && !s.client.counters.tracks_connections;
-    let running = s.client.statement.running.as_ref();
+    let first = run.more == 0 && session.io.seq == 1 && run.sink.is_client();
+    let alone = session.client.settings.autocommit
+        && session.branches.are_unused()
+        && !session.client.counters.tracks_connections;
+    let running = session.client.statement.running.as_ref();
     if !first
         || !alone
         || running.is_some_and(|r| r.added_warnings > 0)
-        || f.access != Access::Read
+        || query.access != Access::Read
         || !run.catalog.is_native(shard)
         || !run.plan.flags.is_shareable()
         || run
@@ -48,21 +48,22 @@ pub(crate) fn pipeline(
     {
         return None;
     }
-    let class = s.client.class;
-    let settings = &s.client.settings.plain;
+    let class = session.client.class;
+    let settings = &session.client.settings.plain;
     let pipeline_for = |account, database| {
         let class = ConnClass { account, ..class };
         let needs = run.plan.reads;
-        s.worker
+        session
+            .worker
             .pipeline((shard, replica), class, settings, database, needs)
     };
     // Open the pipeline at the first statement that may ever need it, ahead of a burst of others.
-    let own = || pipeline_for(class.account, s.client.database.on_servers());
-    let pipe = match shared_reader_account(s, run) {
+    let own = || pipeline_for(class.account, session.client.database.on_servers());
+    let pipe = match shared_reader_account(session, run) {
         None => own(),
         // If the pool is full, per-account pipelines must go idle to make room.
         Some((account, database)) => pipeline_for(account, Some(database)).or_else(|| {
-            let has_account = s.worker.pool(shard).ok()?.login.has_account(account);
+            let has_account = session.worker.pool(shard).ok()?.login.has_account(account);
             (!has_account).then(own)?
         }),
     }?;
@@ -72,7 +73,7 @@ pub(crate) fn pipeline(
 
 /// Returns the account shared by all readers of a database or table, and that database, if it suffices for
 /// the statement.
-fn shared_reader_account<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
+fn shared_reader_account<'a>(session: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
     let plan = run.plan;
     let candidates = plan.readers.get_or_init(|| {
         let tables = plan
@@ -96,39 +97,43 @@ fn shared_reader_account<'a>(s: &Session, run: Run<'a>) -> Option<(AccountId, &'
             .into_iter()
             .chain(table);
         levels
-            .filter_map(|level| s.worker.readers.of(run.catalog, level))
+            .filter_map(|level| session.worker.readers.of(run.catalog, level))
             .collect()
     });
     // Whatever the analysis found, the account must not have any privilege that the user lacks.
-    let grants = s.client.privileges(run.catalog).ok()?;
+    let grants = session.client.privileges(run.catalog).ok()?;
     let readers = candidates
         .iter()
         .find(|r| grants.on(&r.level).has(Privilege::Select))?;
-    let account = readers.account(s.client.class.account, &s.worker.shared.directory.accounts)?;
+    let account = readers.account(
+        session.client.class.account,
+        &session.worker.shared.directory.accounts,
+    )?;
     let database = &readers.database;
-    let is_in_database = !plan.reads.database || s.client.database.on_servers() == Some(database);
+    let is_in_database =
+        !plan.reads.database || session.client.database.on_servers() == Some(database);
     is_in_database.then_some((account, database))
 }
 
 /// Runs the statement on the pipeline. Returns `None` if it must run on a leased connection instead.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     pipe: &Pipeline,
     shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
     let Some(bound) = run.bound else {
-        let done = submit(s, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
+        let done = submit(session, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
         return Ok(done.map(|end| {
             let keeps = run.plan.flags.keeps_conditions;
-            let mut outcome = finish(s, shard, end, keeps);
+            let mut outcome = finish(session, shard, end, keeps);
             if let Conditions::Unfetched(n @ 1..) = outcome.conditions {
                 let mut d = Diagnostics::of_unfetched(n);
                 let read = || SavedRead {
                     shard,
                     text: run.text.into(),
-                    settings: s.client.settings.plain.clone(),
-                    database: s.client.database.on_servers().cloned(),
+                    settings: session.client.settings.plain.clone(),
+                    database: session.client.database.on_servers().cloned(),
                 };
                 d.save_read(read, run.text.len());
                 outcome.conditions = d.into();
@@ -136,54 +141,55 @@ pub(crate) async fn run(
             outcome
         }));
     };
-    Box::pin(run_prepared(s, pipe, shard, run.plan, bound)).await
+    Box::pin(run_prepared(session, pipe, shard, run.plan, bound)).await
 }
 
 async fn run_prepared(
-    s: &mut Session,
+    session: &mut Session,
     pipe: &Pipeline,
     shard: ShardId,
     plan: &CachedPlan,
-    b: &BoundStatement<'_>,
+    bound_statement: &BoundStatement<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let Some(id) = prepared_id(s, pipe, b.key, &b.text).await? else {
+    let Some(id) = prepared_id(session, pipe, bound_statement.key, &bound_statement.text).await?
+    else {
         return Ok(None);
     };
     let execution = Execution {
         id,
         flags: 0,
-        nulls: b.nulls,
-        types: &b.types,
-        values: b.values,
+        nulls: bound_statement.nulls,
+        types: &bound_statement.types,
+        values: bound_statement.values,
     };
-    let done = submit(s, pipe, plan, |out| execution.put(out)).await?;
-    Ok(done.map(|end| finish(s, shard, end, plan.flags.keeps_conditions)))
+    let done = submit(session, pipe, plan, |out| execution.put(out)).await?;
+    Ok(done.map(|end| finish(session, shard, end, plan.flags.keeps_conditions)))
 }
 
 /// Submits the request that `write` encodes. Returns `None` if no part of its response reached the client.
 async fn submit(
-    s: &mut Session,
+    session: &mut Session,
     pipe: &Pipeline,
     plan: &CachedPlan,
     write: impl FnOnce(&mut Vec<u8>),
 ) -> Result<Option<SlotEnd>, ExecError> {
-    s.slot.session.set(s.client.info.id);
-    if !pipe.submit(&s.slot, Expect::Result, write) {
+    session.slot.session.set(session.client.info.id);
+    if !pipe.submit(&session.slot, Expect::Result, write) {
         return Ok(None);
     }
-    let worker = s.worker.clone();
+    let worker = session.worker.clone();
     let _in_flight = worker.batching.begin();
     let mut in_parts = false;
     loop {
-        let event = match next_slot_event(s).await {
+        let event = match next_slot_event(session).await {
             // Part of the response, perhaps half a packet, has been sent, so an error cannot follow.
             Err(_) if in_parts => return Err(ExecError::Gone),
             event => event?,
         };
         match event {
             // The pipeline's account may have fewer privileges than the user's, which is authoritative.
-            SlotEvent::Done(end) if end.failed && !in_parts && is_denied(s) => {
-                s.slot.bytes.borrow_mut().clear();
+            SlotEvent::Done(end) if end.failed && !in_parts && is_denied(session) => {
+                session.slot.bytes.borrow_mut().clear();
                 return Ok(None);
             }
             SlotEvent::Done(end) => {
@@ -200,9 +206,9 @@ async fn submit(
             }
             SlotEvent::Part => {
                 in_parts = true;
-                take_slot_bytes(s);
-                s.io.flush().await.map_err(|_| ExecError::Gone)?;
-                s.slot.drained();
+                take_slot_bytes(session);
+                session.io.flush().await.map_err(|_| ExecError::Gone)?;
+                session.slot.drained();
             }
             SlotEvent::Stalled => plan.eligibility.stalled(),
             // The wait for a connection has already timed out; do not wait again.
@@ -210,7 +216,7 @@ async fn submit(
             SlotEvent::Refused(_) => return Ok(None),
             // Nothing was received, so the read can be retried on another connection.
             SlotEvent::Lost(false) => {
-                count(&s.worker.shared.metrics.retries);
+                count(&session.worker.shared.metrics.retries);
                 return Ok(None);
             }
             SlotEvent::Lost(true) => return Err(ExecError::Gone),
@@ -219,27 +225,27 @@ async fn submit(
 }
 
 /// Returns the error in the session's slot, if it is the only packet.
-fn first_error(s: &Session) -> Option<ErrPacket> {
-    let bytes = s.slot.bytes.borrow();
+fn first_error(session: &Session) -> Option<ErrPacket> {
+    let bytes = session.slot.bytes.borrow();
     let (_, payload, _) = wire::packet::split_packet(&bytes).ok()?;
     let is_error =
         payload.first() == Some(&0xff) && bytes.len() == wire::HEADER_LEN + payload.len();
     is_error.then(|| ErrPacket::decode(payload).ok())?
 }
 
-fn is_denied(s: &Session) -> bool {
-    first_error(s).is_some_and(|err| shard::account::is_access_denied(&err))
+fn is_denied(session: &Session) -> bool {
+    first_error(session).is_some_and(|err| shard::account::is_access_denied(&err))
 }
 
-fn take_slot_bytes(s: &mut Session) {
-    let mut bytes = s.slot.bytes.borrow_mut();
-    s.io.put_raw(&bytes);
+fn take_slot_bytes(session: &mut Session) {
+    let mut bytes = session.slot.bytes.borrow_mut();
+    session.io.put_raw(&bytes);
     bytes.clear();
 }
 
 /// Passes the response in the session's slot to the client and builds the outcome. `keeps` means that the
 /// statement preserves earlier warnings.
-fn finish(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome {
+fn finish(session: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome {
     let mut outcome = Outcome {
         path: Path::Pipelined,
         found_rows: Some(end.rows),
@@ -255,32 +261,34 @@ fn finish(s: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome
         ..Default::default()
     };
     if end.failed {
-        match first_error(s) {
+        match first_error(session) {
             Some(err) => {
                 // The end of the statement sends it, with this sequence id.
-                s.io.seq = s.slot.bytes.take()[3];
+                session.io.seq = session.slot.bytes.take()[3];
                 outcome.error = Some(Box::new(err));
             }
             None => outcome.conditions = Conditions::Unfetched(1),
         }
     }
-    take_slot_bytes(s);
+    take_slot_bytes(session);
     outcome
 }
 
 /// Waits for the slot's next event, a client disconnect or a KILL.
-async fn next_slot_event(s: &mut Session) -> Result<SlotEvent, ExecError> {
-    let event = s.cancellable(poll_fn(|cx| s.slot.poll_event(cx))).await;
+async fn next_slot_event(session: &mut Session) -> Result<SlotEvent, ExecError> {
+    let event = session
+        .cancellable(poll_fn(|cx| session.slot.poll_event(cx)))
+        .await;
     if event.is_err() {
         // The pending response is abandoned: leave the old slot to it.
-        s.slot = Rc::default();
+        session.slot = Rc::default();
     }
     event
 }
 
 /// Returns the server's id for a statement on a pipelined connection, preparing it there if necessary.
 async fn prepared_id(
-    s: &mut Session,
+    session: &mut Session,
     pipe: &Pipeline,
     key: u64,
     text: &[u8],
@@ -288,17 +296,19 @@ async fn prepared_id(
     if let Some(id) = pipe.statement(key) {
         return Ok(Some(id));
     }
-    let submitted = pipe.submit(&s.slot, Expect::Prepare, |out| prepare::put(out, text));
+    let submitted = pipe.submit(&session.slot, Expect::Prepare, |out| {
+        prepare::put(out, text)
+    });
     if !submitted {
         return Ok(None);
     }
     loop {
-        match next_slot_event(s).await? {
+        match next_slot_event(session).await? {
             SlotEvent::Lost(_) | SlotEvent::Refused(_) => return Ok(None),
-            SlotEvent::Part => s.slot.drained(),
+            SlotEvent::Part => session.slot.drained(),
             SlotEvent::Stalled => {}
             SlotEvent::Done(end) => {
-                let bytes = std::mem::take(&mut *s.slot.bytes.borrow_mut());
+                let bytes = std::mem::take(&mut *session.slot.bytes.borrow_mut());
                 if end.failed {
                     return Ok(None);
                 }

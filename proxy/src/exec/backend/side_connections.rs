@@ -42,32 +42,34 @@ pub(crate) struct SideConns(Vec<(ShardId, SideLease)>);
 impl SideConns {
     /// Leases the connections with the session's settings, but at the isolation `level`.
     pub(crate) async fn of(
-        s: &Session,
+        session: &Session,
         shards: &[ShardId],
         level: &str,
     ) -> Result<Self, ExecError> {
-        let mut settings = (*s.client.settings.plain).clone();
+        let mut settings = (*session.client.settings.plain).clone();
         settings.set("autocommit", "DEFAULT");
-        Self::with_settings(s, shards, settings, level).await
+        Self::with_settings(session, shards, settings, level).await
     }
 
     /// Leases the connections with these settings, at the isolation `level`.
     pub(crate) async fn with_settings(
-        s: &Session,
+        session: &Session,
         shards: &[ShardId],
         mut settings: Settings,
         level: &str,
     ) -> Result<Self, ExecError> {
-        settings.set(isolation_variable(s), level);
+        settings.set(isolation_variable(session), level);
         // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
         settings.set("lock_wait_timeout", "1");
-        let settings = s.worker.intern(settings);
-        let database = s.client.database.on_servers();
+        let settings = session.worker.intern(settings);
+        let database = session.client.database.on_servers();
         let mut leases = Vec::new();
         for &shard in shards {
-            let pool = s.worker.pool(shard)?;
-            let mut lease = pool.lease(s.client.class, &settings, database).await?;
-            lease.note_calls(&s.client.statement.calls, shard.0);
+            let pool = session.worker.pool(shard)?;
+            let mut lease = pool
+                .lease(session.client.class, &settings, database)
+                .await?;
+            lease.note_calls(&session.client.statement.calls, shard.0);
             lease.conn()?.plan_session(&settings, database);
             leases.push((shard, SideLease(lease)));
         }
@@ -77,23 +79,31 @@ impl SideConns {
 
 /// Returns true if leasing from these shards could wait forever: if transactions hold all connections, each
 /// would wait for one more.
-pub(crate) fn may_starve(s: &Session, shards: &[ShardId]) -> bool {
-    let is_full = |shard: &ShardId| s.worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
-    s.branches.iter().any(|b| b.open) && shards.iter().any(is_full)
+pub(crate) fn may_starve(session: &Session, shards: &[ShardId]) -> bool {
+    let is_full = |shard: &ShardId| {
+        session
+            .worker
+            .pool(*shard)
+            .is_ok_and(|pool| !pool.has_room())
+    };
+    session.branches.iter().any(|b| b.open) && shards.iter().any(is_full)
 }
 
 /// Runs a command on a pooled connection of the session's account.
 pub(crate) async fn run_on_shard<T>(
-    s: &Session,
+    session: &Session,
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ExecError> {
-    let fresh = &s.worker.fresh;
+    let fresh = &session.worker.fresh;
     let querying = async {
-        let mut lease = s.worker.lease(shard, s.client.class, fresh, None).await?;
+        let mut lease = session
+            .worker
+            .lease(shard, session.client.class, fresh, None)
+            .await?;
         command(lease.conn()?).await
     };
-    Ok(s.cancellable(querying).await??)
+    Ok(session.cancellable(querying).await??)
 }
 
 impl ServerConns for SideConns {

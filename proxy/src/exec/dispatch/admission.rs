@@ -26,32 +26,33 @@ impl<F: Copy + AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F 
 
 /// Admits a statement, waiting for a cutover of its tables if necessary, and then executes it.
 pub(crate) async fn run_admitted(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     execute: impl Executor,
 ) -> ExecResult {
-    s.client.statement.time.take();
-    s.branches.note_epoch(run.catalog.epoch);
-    s.client.set_plan(run.plan);
+    session.client.statement.time.take();
+    session.branches.note_epoch(run.catalog.epoch);
+    session.client.set_plan(run.plan);
     let replanned = match &run.plan.resharding {
-        Some(moving) if !cutover_buffer::may_proceed(s, moving, run.plan)? => {
-            let replanned = cutover_buffer::wait_for_cutover(s, moving, run.text, run.lexed);
+        Some(moving) if !cutover_buffer::may_proceed(session, moving, run.plan)? => {
+            let replanned = cutover_buffer::wait_for_cutover(session, moving, run.text, run.lexed);
             Box::pin(replanned).await?
         }
-        _ => return run_and_record(s, run, execute).await,
+        _ => return run_and_record(session, run, execute).await,
     };
     let run = replanned.in_place_of(run);
-    s.client.set_plan(run.plan);
-    Box::pin(run_and_record(s, run, execute)).await
+    session.client.set_plan(run.plan);
+    Box::pin(run_and_record(session, run, execute)).await
 }
 
-async fn run_and_record(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
-    let is_own_transaction = s.client.settings.autocommit && !s.branches.in_transaction();
-    let mut done = check_and_run(s, run, execute).await;
+async fn run_and_record(session: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+    let is_own_transaction =
+        session.client.settings.autocommit && !session.branches.in_transaction();
+    let mut done = check_and_run(session, run, execute).await;
     if is_own_transaction && lacked_undo_log(&done) && is_repeatable(run) {
-        done = Box::pin(repeat_after_ddl(s, run, execute, done)).await;
+        done = Box::pin(repeat_after_ddl(session, run, execute, done)).await;
     }
-    s.record_result(run);
+    session.record_result(run);
     done
 }
 
@@ -77,27 +78,29 @@ fn is_repeatable(run: Run<'_>) -> bool {
 
 /// Repeats a cross-shard write that met a schema change, such as RENAME TABLE, for which a server would wait.
 async fn repeat_after_ddl(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     execute: impl Executor,
     mut done: ExecResult,
 ) -> ExecResult {
-    let deadline = Instant::now() + s.worker.shared.config.cutover_wait_ms.millis();
+    let deadline = Instant::now() + session.worker.shared.config.cutover_wait_ms.millis();
     loop {
-        done = s.branches.finish_statement(done).await;
+        done = session.branches.finish_statement(done).await;
         if !lacked_undo_log(&done) || Instant::now() >= deadline {
             return done;
         }
-        s.cancellable(tokio::time::sleep(REPEAT_PAUSE)).await?;
-        let replanned = PlannedText::again(s, run.text, run.lexed);
+        session
+            .cancellable(tokio::time::sleep(REPEAT_PAUSE))
+            .await?;
+        let replanned = PlannedText::again(session, run.text, run.lexed);
         let run = replanned.in_place_of(run);
         let moving = run.plan.resharding.as_ref();
         if moving.is_some_and(|state| state.is_buffering()) {
             continue;
         }
-        s.branches.note_epoch(run.catalog.epoch);
-        s.client.set_plan(run.plan);
-        done = check_and_run(s, run, execute).await;
+        session.branches.note_epoch(run.catalog.epoch);
+        session.client.set_plan(run.plan);
+        done = check_and_run(session, run, execute).await;
         if !lacked_undo_log(&done) || !is_repeatable(run) {
             return done;
         }
@@ -116,8 +119,8 @@ pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(
 
 /// Refuses a statement whose tables or routines a server would resolve in a database that the session has
 /// left.
-pub(crate) fn check_stale_database(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
-    let database = &s.client.database;
+pub(crate) fn check_stale_database(session: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+    let database = &session.client.database;
     let has_one = database.on_servers().is_some() || database.is_virtual();
     if has_one
         || matches!(run.plan.statement, Statement::Use(..))
@@ -125,7 +128,7 @@ pub(crate) fn check_stale_database(s: &mut Session, run: Run<'_>) -> Result<(), 
     {
         return Ok(());
     }
-    for left in &s.branches.other_databases(&s.client) {
+    for left in &session.branches.other_databases(&session.client) {
         let tables = referenced_tables(run.catalog, Some(left), run.text, &run.lexed.tokens).tables;
         let is_planned = tables.iter().all(|t| run.plan.tables.contains(&t.name));
         if run.plan.flags.stored_code || !is_planned {
@@ -135,7 +138,7 @@ pub(crate) fn check_stale_database(s: &mut Session, run: Run<'_>) -> Result<(), 
     Ok(())
 }
 
-async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
+async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
     // Register before the first await, so that a cutover sees the statement.
     let waits_for_others = match &run.plan.plan {
         // DDL must not wait for itself, nor for other DDL that its job already excludes.
@@ -144,31 +147,35 @@ async fn check_and_run(s: &mut Session, run: Run<'_>, execute: impl Executor) ->
         Plan::Local(l) => matches!(**l, Local::VirtualTables(_) | Local::ServerTables(_)),
         _ => false,
     };
-    let _using = (!waits_for_others).then(|| run.track_catalog_use(s));
-    if let Err(refused) = s.client.authorize(run.catalog, &run.plan.privileges) {
-        Box::pin(temporary_tables::authorize_temporary(s, run, refused)).await?;
+    let _using = (!waits_for_others).then(|| run.track_catalog_use(session));
+    if let Err(refused) = session.client.authorize(run.catalog, &run.plan.privileges) {
+        Box::pin(temporary_tables::authorize_temporary(session, run, refused)).await?;
     }
-    if inexact_account::is_possible(s) {
-        Box::pin(inexact_account::authorize(s, run)).await?;
+    if inexact_account::is_possible(session) {
+        Box::pin(inexact_account::authorize(session, run)).await?;
     }
-    check_safe_update(&s.worker, &run.plan.changes)?;
+    check_safe_update(&session.worker, &run.plan.changes)?;
     // A statement prepared without a database was checked at prepare time.
     if run.bound.is_none() {
-        check_stale_database(s, run)?;
+        check_stale_database(session, run)?;
     }
-    admit(s, run)?;
-    replica_read::note_statement(s, run);
-    if s.branches.is_on_replica() {
-        Box::pin(replica_read::check_transaction(s, run)).await?;
+    admit(session, run)?;
+    replica_read::note_statement(session, run);
+    if session.branches.is_on_replica() {
+        Box::pin(replica_read::check_transaction(session, run)).await?;
     }
-    let is_nested = s.client.statement.cross_shard_use.is_some();
-    let had_used_no_table = s.branches.has_used_no_table || !s.branches.is_begun();
-    s.branches.has_used_no_table = had_used_no_table;
-    let mut done = execute(&mut s.with_write_set(run.plan.changes.clone()), run).await;
-    s.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
-    s.client.statement.cross_shard_use.take_if(|_| !is_nested);
+    let is_nested = session.client.statement.cross_shard_use.is_some();
+    let had_used_no_table = session.branches.has_used_no_table || !session.branches.is_begun();
+    session.branches.has_used_no_table = had_used_no_table;
+    let mut done = execute(&mut session.with_write_set(run.plan.changes.clone()), run).await;
+    session.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
+    session
+        .client
+        .statement
+        .cross_shard_use
+        .take_if(|_| !is_nested);
     if run.plan.flags.named_locks {
-        Box::pin(named_locks::update(s, run)).await;
+        Box::pin(named_locks::update(session, run)).await;
     }
     if let Ok(outcome) = &mut done
         && run.plan.flags.changes_rows
@@ -191,22 +198,27 @@ fn uses_no_table(run: Run<'_>) -> bool {
 
 /// Applies the traffic rules to a client statement, once, even if it runs nested statements. Statements that
 /// the proxy handles itself, such as COMMIT, are always admitted.
-pub(crate) fn admit(s: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
-    let rules = s.worker.traffic.borrow();
+pub(crate) fn admit(session: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
+    let rules = session.worker.traffic.borrow();
     let is_local = matches!(&run.plan.plan, Plan::Local(l) if !l.runs_on_shards());
     if rules.is_empty() || is_local {
         return Ok(());
     }
-    let running = s.client.statement.running.as_mut();
+    let running = session.client.statement.running.as_mut();
     let Some(running) = running.filter(|r| r.admitted.is_none()) else {
         return Ok(());
     };
-    running.admitted = Some(rules.admit(&IncomingStatement {
-        digest: run.plan.digest.id,
-        user: &s.client.user.name,
-        database: s.client.database.name().unwrap_or_default(),
-        info: &s.client.info,
-        now_ms: s.worker.recorder.now_ms(&s.worker.shared.registry),
-    })?);
+    running.admitted = Some(
+        rules.admit(&IncomingStatement {
+            digest: run.plan.digest.id,
+            user: &session.client.user.name,
+            database: session.client.database.name().unwrap_or_default(),
+            info: &session.client.info,
+            now_ms: session
+                .worker
+                .recorder
+                .now_ms(&session.worker.shared.registry),
+        })?,
+    );
     Ok(())
 }

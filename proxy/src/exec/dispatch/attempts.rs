@@ -61,8 +61,8 @@ impl Attempts {
     /// Makes one attempt. Returns `None` if the statement must be routed again.
     pub(super) async fn make(
         &mut self,
-        s: &mut Session,
-        f: &QueryPlan,
+        session: &mut Session,
+        query: &QueryPlan,
         operator: Operator,
         run: Run<'_>,
     ) -> Option<ExecResult> {
@@ -73,37 +73,43 @@ impl Attempts {
         }
         let attempt = async {
             if internal_role::has_internal_steps(&operator, run)
-                && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
+                && let Some(role) = Box::pin(internal_role::needed(session, run)).await?
             {
-                let statement = async |s: &mut Session| self.execute(s, f, operator, run).await;
-                return internal_role::run(s, role, statement).await;
+                let statement =
+                    async |session: &mut Session| self.execute(session, query, operator, run).await;
+                return internal_role::run(session, role, statement).await;
             }
-            self.execute(s, f, operator, run).await
+            self.execute(session, query, operator, run).await
         };
         let attempt = attempt.await;
-        s.client.statement.choice = self.choice;
+        session.client.statement.choice = self.choice;
         match attempt {
             Ok(outcome) => Some(Ok(outcome)),
-            Err(why) => self.rule_out(why, f, run).err().map(Err),
+            Err(why) => self.rule_out(why, query, run).err().map(Err),
         }
     }
 
     /// Runs `operator`, or the one that the session and the estimates prefer to it.
     async fn execute(
         &mut self,
-        s: &mut Session,
-        f: &QueryPlan,
+        session: &mut Session,
+        query: &QueryPlan,
         mut operator: Operator,
         run: Run<'_>,
     ) -> Attempt {
-        if s.worker.may_fail_over()
-            && s.client.statement.cross_shard_use.is_none()
-            && !replica_read::avoids_primaries(s, &operator)
+        if session.worker.may_fail_over()
+            && session.client.statement.cross_shard_use.is_none()
+            && !replica_read::avoids_primaries(session, &operator)
         {
-            Box::pin(s.branches.admit_cross_shard(&s.worker, &mut s.client)).await;
+            Box::pin(
+                session
+                    .branches
+                    .admit_cross_shard(&session.worker, &mut session.client),
+            )
+            .await;
         }
         let tree = Tree {
-            plan: f,
+            plan: query,
             gathered: None,
             run_query: self.run_query,
             run_operator,
@@ -111,37 +117,42 @@ impl Attempts {
         self.strategy = operator.properties().strategy;
         if self.strategy == Some(Strategy::Lookup) {
             // Only one shard runs the statement.
-            return run_operator(s, &operator, run, tree).await;
+            return run_operator(session, &operator, run, tree).await;
         }
         if self.strategy.is_some() {
-            let choice = choose(s, f, self.choice, run).await?;
+            let choice = choose(session, query, self.choice, run).await?;
             if choice != self.choice {
                 self.choice = choice;
-                operator = f.route(&context(s, run, choice))?;
+                operator = query.route(&context(session, run, choice))?;
                 self.strategy = operator.properties().strategy;
             }
         }
         if self.slot.is_none() {
-            self.slot = gather_slot(s, &operator).await?;
+            self.slot = gather_slot(session, &operator).await?;
         }
         if self.protection == Protection::None {
-            self.protection = if snapshot::open_for_read(s, f, &operator, run).await? {
+            self.protection = if snapshot::open_for_read(session, query, &operator, run).await? {
                 Protection::Snapshot
             } else {
                 Protection::KeyMoveWatch
             };
-            key_moves::begin(s, f, &operator, run).await?;
+            key_moves::begin(session, query, &operator, run).await?;
         }
         // The proxy's own time must not be attributed to a shard. It includes that of the inputs.
-        let mut merged = s.client.statement.merged;
-        let attempt = timed(&mut merged, run_operator(s, &operator, run, tree)).await;
-        s.client.statement.merged = merged;
+        let mut merged = session.client.statement.merged;
+        let attempt = timed(&mut merged, run_operator(session, &operator, run, tree)).await;
+        session.client.statement.merged = merged;
         attempt
     }
 
     /// Rules out the strategy or the estimates of an attempt, or returns the statement's error. Each can be
     /// ruled out only once, which bounds the attempts.
-    fn rule_out(&mut self, why: NoResult, f: &QueryPlan, run: Run<'_>) -> Result<(), ExecError> {
+    fn rule_out(
+        &mut self,
+        why: NoResult,
+        query: &QueryPlan,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
         let strategy = self.strategy.take().filter(|own| self.choice.allows(*own));
         match (why, strategy) {
             (NoResult::Declined(_), Some(strategy)) => self.choice.declined.insert(strategy),
@@ -153,8 +164,8 @@ impl Attempts {
             }
             (NoResult::Failed(error), _) if exceeds_gather_limit(&error) => {
                 run.plan.estimates.clear();
-                if !std::mem::take(&mut self.has_old_estimates) || f.access != Access::Read {
-                    return Err(with_join_advice(f, error));
+                if !std::mem::take(&mut self.has_old_estimates) || query.access != Access::Read {
+                    return Err(with_join_advice(query, error));
                 }
             }
             // Some locking reads gather only to lock fewer rows. Nothing has been read at this point.
@@ -172,13 +183,13 @@ impl Attempts {
     }
 
     /// Releases what the attempts hold.
-    pub(super) async fn finish(self, s: &mut Session, done: &ExecResult, run: Run<'_>) {
+    pub(super) async fn finish(self, session: &mut Session, done: &ExecResult, run: Run<'_>) {
         if self.protection != Protection::None {
-            key_moves::end(s, done).await;
+            key_moves::end(session, done).await;
         }
         let outcome = done.as_ref().ok();
         if self.protection == Protection::Snapshot {
-            snapshot::close_hidden(s, outcome).await;
+            snapshot::close_hidden(session, outcome).await;
         }
         if outcome.is_some_and(|outcome| outcome.bytes > UNDERESTIMATED_BYTES) {
             run.plan.estimates.clear();
@@ -188,14 +199,14 @@ impl Attempts {
 
 /// Waits for a gather slot if `operator` needs one. A session that holds connections does not wait: the
 /// statements that have the slots may be waiting for its locks.
-async fn gather_slot(s: &Session, operator: &Operator) -> Result<Slot, ExecError> {
-    let holds_nothing = s.branches.iter().next().is_none();
+async fn gather_slot(session: &Session, operator: &Operator) -> Result<Slot, ExecError> {
+    let holds_nothing = session.branches.iter().next().is_none();
     let Some(shard) = operator.properties().gather_shard.filter(|_| holds_nothing) else {
         return Ok(None);
     };
-    let pool = s.worker.pool(shard)?;
-    let waiting = s.worker.gather_slots.take(&pool);
-    Ok(Some(s.cancellable(waiting).await??))
+    let pool = session.worker.pool(shard)?;
+    let waiting = session.worker.gather_slots.take(&pool);
+    Ok(Some(session.cancellable(waiting).await??))
 }
 
 fn is_gather_forbidden(error: &ExecError) -> bool {
@@ -206,8 +217,8 @@ fn is_gather_forbidden(error: &ExecError) -> bool {
 }
 
 /// For a join that is too large for every plan, names its tables and a sharding key that co-locates them.
-fn with_join_advice(f: &QueryPlan, error: ExecError) -> ExecError {
-    let advice = f
+fn with_join_advice(query: &QueryPlan, error: ExecError) -> ExecError {
+    let advice = query
         .cross_shard
         .as_ref()
         .and_then(|c| c.read.join_advice.as_ref());

@@ -27,49 +27,49 @@ const FREE_RESTORES: u32 = 4;
 
 /// Returns true if the statement may proceed now, false if it must wait for a cutover.
 pub(crate) fn may_proceed(
-    s: &mut Session,
+    session: &mut Session,
     moving: &ReshardState,
     plan: &CachedPlan,
 ) -> Result<bool, ExecError> {
     let statement = &plan.statement;
-    check_snapshot(s, moving, plan)?;
+    check_snapshot(session, moving, plan)?;
     let is_open = |t: &ReshardedTable| {
         // DDL waits for an ALTER TABLE through the DDL lock, or resumes it.
         let is_ddl =
             matches!(t.buffering, Buffering::Alter(_)) && matches!(statement, Statement::Ddl(_));
-        is_ddl || !t.is_buffering() || t.job.is_some_and(|job| s.branches.has_claim(job))
+        is_ddl || !t.is_buffering() || t.job.is_some_and(|job| session.branches.has_claim(job))
     };
     // A session with a claim never waits, because the cutover waits for it.
-    let needs_undo_log = s.worker.pending_undo_log(moving).is_some()
+    let needs_undo_log = session.worker.pending_undo_log(moving).is_some()
         && !moving.is_buffering()
-        && may_keep_tables(s, statement);
+        && may_keep_tables(session, statement);
     let proceeds = moving.tables.iter().all(is_open) && !needs_undo_log;
     if proceeds {
-        claim_tables(s, moving, statement);
+        claim_tables(session, moving, statement);
     }
     Ok(proceeds)
 }
 
 /// Returns true if the session may still have the statement's tables locked after it.
-fn may_keep_tables(s: &Session, statement: &Statement) -> bool {
-    s.branches.in_transaction()
-        || !s.client.settings.autocommit
+fn may_keep_tables(session: &Session, statement: &Statement) -> bool {
+    session.branches.in_transaction()
+        || !session.client.settings.autocommit
         || *statement == Statement::LockTables
-        || s.branches.locked().next().is_some()
+        || session.branches.locked().next().is_some()
 }
 
 /// Claims the tables, which blocks their cutover for the rest of the transaction or LOCK TABLES. A worker
 /// that knows of the buffering grants no claims, so a cutover that found none will not meet one later.
-fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
-    if !may_keep_tables(s, statement) {
+fn claim_tables(session: &mut Session, moving: &ReshardState, statement: &Statement) {
+    if !may_keep_tables(session, statement) {
         return;
     }
     for job in moving.tables.iter().filter_map(|t| t.job) {
-        if s.branches.has_claim(job) {
+        if session.branches.has_claim(job) {
             continue;
         }
-        let catalog = s.worker.catalog();
-        let info = &s.client.info;
+        let catalog = session.worker.catalog();
+        let info = &session.client.info;
         let is_ddl = matches!(statement, Statement::Ddl(_));
         let reshard = catalog.reshards.get(&job);
         let alter = catalog.jobs.get(&job).filter(|_| !is_ddl);
@@ -77,11 +77,11 @@ fn claim_tables(s: &mut Session, moving: &ReshardState, statement: &Statement) {
             || alter.is_some_and(|j| !j.is_buffering())
         {
             let name = Rc::new(IdentifierSet::default().with(Some(&claims_on(job))));
-            let using = s
+            let using = session
                 .worker
                 .in_use
                 .begin(catalog.epoch, info.id, info.since_ms(), &name);
-            s.branches.claims.push((job, using));
+            session.branches.claims.push((job, using));
         }
     }
 }
@@ -95,9 +95,13 @@ fn ignores_snapshot(plan: &CachedPlan) -> bool {
         && !plan.flags.stored_code
 }
 
-fn check_snapshot(s: &Session, moving: &ReshardState, plan: &CachedPlan) -> Result<(), ExecError> {
-    if s.branches.is_begun()
-        && s.branches.transaction_epoch < moving.cutover_epoch
+fn check_snapshot(
+    session: &Session,
+    moving: &ReshardState,
+    plan: &CachedPlan,
+) -> Result<(), ExecError> {
+    if session.branches.is_begun()
+        && session.branches.transaction_epoch < moving.cutover_epoch
         && !ignores_snapshot(plan)
     {
         let table = moving.table();
@@ -109,12 +113,12 @@ fn check_snapshot(s: &Session, moving: &ReshardState, plan: &CachedPlan) -> Resu
 /// Waits until none of the statement's tables is buffered or lacks its undo log, and returns the new plan.
 /// Fails after the configured timeout.
 pub(crate) async fn wait_for_cutover<'t>(
-    s: &mut Session,
+    session: &mut Session,
     moving: &ReshardState,
     text: &'t [u8],
     lexed: &Lexed,
 ) -> Result<PlannedText<'t>, ExecError> {
-    let worker = s.worker.clone();
+    let worker = session.worker.clone();
     let limit = worker.shared.config.cutover_wait_ms.millis();
     let mut updates = worker.shared.meta.watch();
     let opened = async {
@@ -123,12 +127,12 @@ pub(crate) async fn wait_for_cutover<'t>(
         loop {
             let catalog = updates.borrow_and_update().clone();
             worker.set_catalog(catalog);
-            let planned = PlannedText::again(s, text, lexed);
+            let planned = PlannedText::again(session, text, lexed);
             // Another of its tables, or this one again, may be buffered by now.
             let moved = planned.plan.resharding.as_ref();
             if moved.is_none_or(|m| !m.is_buffering()) {
                 if let Some(log) = moved.and_then(|m| worker.pending_undo_log(m))
-                    && may_keep_tables(s, &planned.plan.statement)
+                    && may_keep_tables(session, &planned.plan.statement)
                     && Instant::now() < deadline
                 {
                     let began = Instant::now();
@@ -153,12 +157,12 @@ pub(crate) async fn wait_for_cutover<'t>(
             }
         }
     };
-    let replanned = s.cancellable(opened).await??;
+    let replanned = session.cancellable(opened).await??;
     // A transaction that starts with this statement starts at the new epoch.
-    s.branches.note_epoch(replanned.catalog.epoch);
+    session.branches.note_epoch(replanned.catalog.epoch);
     if let Some(moving) = &replanned.plan.resharding {
-        check_snapshot(s, moving, &replanned.plan)?;
-        claim_tables(s, moving, &replanned.plan.statement);
+        check_snapshot(session, moving, &replanned.plan)?;
+        claim_tables(session, moving, &replanned.plan.statement);
     }
     Ok(replanned)
 }

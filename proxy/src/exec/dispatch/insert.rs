@@ -24,30 +24,31 @@ use router::{InsertPlan, RowIds};
 use std::rc::Rc;
 
 /// Runs a planned INSERT or REPLACE.
-pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> ExecResult {
-    let cx = run.route_context(s);
+pub(crate) async fn run(session: &mut Session, insert: &InsertPlan, run: Run<'_>) -> ExecResult {
+    let cx = run.route_context(session);
     insert.note_text_keys(&cx.args);
     if run.plan.text_keys.has_misses() {
-        let any = any_shard(s, run.catalog);
-        collation_weights::fetch_missing(&s.worker, run.catalog, any).await;
+        let any = any_shard(session, run.catalog);
+        collation_weights::fetch_missing(&session.worker, run.catalog, any).await;
     }
-    let ids = insert.row_ids(&cx.args, s.client.settings.zero_is_value)?;
+    let ids = insert.row_ids(&cx.args, session.client.settings.zero_is_value)?;
     let staged = insert.staged_for_keys(&cx.args);
     if let Some(staged) = staged.or_else(|| insert.staged_for_nulls(&cx, &ids)) {
-        return run_query_plan(s, staged, run).await;
+        return run_query_plan(session, staged, run).await;
     }
     let known_keys = match insert.global_values(&cx.args, &ids)? {
         InsertKeys::Local => None,
         InsertKeys::Known(global, values) => Some((global, values)),
-        InsertKeys::Staged(staged) => return run_query_plan(s, staged, run).await,
+        InsertKeys::Staged(staged) => return run_query_plan(session, staged, run).await,
     };
     if (known_keys.is_some() || insert.insert.ignore)
-        && let Some(role) = Box::pin(internal_role::needed(s, run)).await?
+        && let Some(role) = Box::pin(internal_role::needed(session, run)).await?
     {
-        let statement = async |s: &mut Session| Box::pin(self::run(s, insert, run)).await;
-        return Box::pin(internal_role::run(s, role, statement)).await;
+        let statement =
+            async |session: &mut Session| Box::pin(self::run(session, insert, run)).await;
+        return Box::pin(internal_role::run(session, role, statement)).await;
     }
-    let generated = generate_ids(s, insert, &ids).await?;
+    let generated = generate_ids(session, insert, &ids).await?;
     let mut route = insert.route(&cx, &ids, &generated)?;
     if run.plan.flags.sets_last_insert_id && insert.insert.on_duplicate.is_none() {
         // The shard sees an explicit id, which would not take precedence over LAST_INSERT_ID(expr).
@@ -57,12 +58,18 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
     let is_relayed = is_relayed && route.parts.len() == 1;
     let mut outcome = if is_relayed {
         let part = route.parts.remove(0);
-        let request = request(s, run, part.sql);
-        leased::write(s, part.shard, &request, run).await?
+        let request = request(session, run, part.sql);
+        leased::write(session, part.shard, &request, run).await?
     } else {
         let rows = (&ids, &generated[..]);
-        let (write, done) =
-            Box::pin(execute(s, (insert, &mut route), rows, known_keys, run)).await?;
+        let (write, done) = Box::pin(execute(
+            session,
+            (insert, &mut route),
+            rows,
+            known_keys,
+            run,
+        ))
+        .await?;
         if insert.insert.returning {
             let returning = Returning {
                 positions: write.rows.clone(),
@@ -70,14 +77,20 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
                 generated: &generated,
                 ids: &ids.rows,
             };
-            return insert_returning::respond(s, &write, done, returning, run);
+            return insert_returning::respond(session, &write, done, returning, run);
         }
         if route.may_skip_ids {
-            return Ok(
-                respond_with_id_lookup(s, &write, done, &insert.table, &generated, run).await,
-            );
+            return Ok(respond_with_id_lookup(
+                session,
+                &write,
+                done,
+                &insert.table,
+                &generated,
+                run,
+            )
+            .await);
         }
-        cross_shard_write::respond(s, write.distinct_shards(), done, run.more)
+        cross_shard_write::respond(session, write.distinct_shards(), done, run.more)
     };
     outcome.insert_id = insert_id(insert, run, generated.first().copied(), &outcome);
     if let Some(ok) = &mut outcome.ok
@@ -91,7 +104,7 @@ pub(crate) async fn run(s: &mut Session, insert: &InsertPlan, run: Run<'_>) -> E
 
 /// Runs the parts atomically, without responding to the client. Returns them as they ran.
 async fn execute(
-    s: &mut Session,
+    session: &mut Session,
     (insert, route): (&InsertPlan, &mut InsertRoute),
     (ids, generated): (&RowIds, &[u64]),
     known_keys: Option<(&GlobalInsert, Vec<RowValues>)>,
@@ -108,10 +121,10 @@ async fn execute(
     }
     let replicated = route.replicated;
     let insert_id = route.insert_id;
-    let write_of = |s: &Session, parts: Vec<InsertPart>| {
+    let write_of = |session: &Session, parts: Vec<InsertPart>| {
         let each = parts
             .into_iter()
-            .map(|part| ((part.shard, request(s, run, part.sql)), part.rows));
+            .map(|part| ((part.shard, request(session, run, part.sql)), part.rows));
         let (parts, rows) = each.unzip();
         Write {
             parts,
@@ -123,22 +136,22 @@ async fn execute(
             timestamp: now_text(),
         }
     };
-    let write = write_of(s, std::mem::take(&mut route.parts));
+    let write = write_of(session, std::mem::take(&mut route.parts));
     let Some((global, values)) = known_keys else {
-        let done = cross_shard_write::execute(s, write.clone()).await?;
+        let done = cross_shard_write::execute(session, write.clone()).await?;
         return Ok((write, done));
     };
-    let cx = run.route_context(s);
+    let cx = run.route_context(session);
     let rows = insert.keyed_rows(global, values, &cx.args, ids, generated)?;
-    let step = |s: &Session, placed: &[(usize, ShardId)]| {
-        write_of(s, insert.parts_for(&cx, ids, generated, placed))
+    let step = |session: &Session, placed: &[(usize, ShardId)]| {
+        write_of(session, insert.parts_for(&cx, ids, generated, placed))
     };
-    global_keys::insert::execute(s, (global, &rows), write, step, run).await
+    global_keys::insert::execute(session, (global, &rows), write, step, run).await
 }
 
 /// Responds to a write in which some rows may already exist, after looking up the first inserted id.
 async fn respond_with_id_lookup(
-    s: &mut Session,
+    session: &mut Session,
     write: &Write,
     mut done: WriteResult,
     table: &Table,
@@ -149,7 +162,7 @@ async fn respond_with_id_lookup(
     let lookup_shards = &shards[..if write.replicated { 1 } else { shards.len() }];
     let has_last_row = (0..write.rows.len()).max_by_key(|n| write.rows[*n].last());
     let first = last_insert_id::first_inserted(
-        s,
+        session,
         table,
         lookup_shards,
         generated.iter().copied(),
@@ -164,13 +177,13 @@ async fn respond_with_id_lookup(
     done.ok.last_insert_id = first.or(last).unwrap_or(0);
     Outcome {
         insert_id: first.or(last.filter(|_| run.plan.flags.sets_last_insert_id)),
-        ..cross_shard_write::respond(s, shards, done, run.more)
+        ..cross_shard_write::respond(session, shards, done, run.more)
     }
 }
 
 /// Generates ids for the rows that lack one, in row order, each above the explicit ids of earlier rows.
 async fn generate_ids(
-    s: &Session,
+    session: &Session,
     insert: &InsertPlan,
     ids: &RowIds,
 ) -> Result<Vec<u64>, ExecError> {
@@ -187,9 +200,14 @@ async fn generate_ids(
         match group.first() {
             Some(RowId::Generated) => {
                 if let Some(max) = given.take() {
-                    s.worker.shared.ids.observe(insert.table.id, max).await?;
+                    session
+                        .worker
+                        .shared
+                        .ids
+                        .observe(insert.table.id, max)
+                        .await?;
                 }
-                out.extend(allocate_ids(s, &insert.table, group.len() as u64).await?);
+                out.extend(allocate_ids(session, &insert.table, group.len() as u64).await?);
             }
             _ => {
                 let explicit = group.iter().filter_map(RowId::given);
@@ -198,7 +216,12 @@ async fn generate_ids(
         }
     }
     if let Some(max) = given {
-        s.worker.shared.ids.observe(insert.table.id, max).await?;
+        session
+            .worker
+            .shared
+            .ids
+            .observe(insert.table.id, max)
+            .await?;
     }
     Ok(out)
 }
@@ -235,13 +258,13 @@ fn insert_id(
 }
 
 /// Builds the request for one shard.
-fn request(s: &Session, run: Run<'_>, sql: PartSql) -> Request {
+fn request(session: &Session, run: Run<'_>, sql: PartSql) -> Request {
     match (sql, run.bound) {
         (PartSql::AsSent, _) => run.request(),
         (PartSql::Changed { text, .. }, None) => Request::Query(text.into()),
         (PartSql::Changed { text, params }, Some(bound)) => {
             let text: Rc<[u8]> = text.into();
-            let key = statement_key(s, &text, s.client.database.on_servers());
+            let key = statement_key(session, &text, session.client.database.on_servers());
             bound.request_of(text, key, &params)
         }
     }

@@ -14,7 +14,11 @@ const NO_ROUTINE: u16 = 1305;
 const NO_TABLE: u16 = 1146;
 
 /// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
-pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_>) -> ExecResult {
+pub(crate) async fn clarify_error(
+    session: &mut Session,
+    done: ExecResult,
+    run: Run<'_>,
+) -> ExecResult {
     let Some((name, kind)) = shard_error(&done).and_then(missing_object) else {
         return done;
     };
@@ -23,7 +27,7 @@ pub(crate) async fn clarify_error(s: &mut Session, done: ExecResult, run: Run<'_
     };
     // If the default shard does not respond, keep the original error.
     let exists = async {
-        let mut lease = s.worker.own_lease(owner).await?;
+        let mut lease = session.worker.own_lease(owner).await?;
         let quoted = quote_qualified(&name.database, &name.table);
         Ok::<_, ExecError>(match kind {
             "function" | "procedure" => lease

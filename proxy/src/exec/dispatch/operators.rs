@@ -12,7 +12,7 @@ use router::Operator;
 
 /// Runs an operator, and adds it to the session's profile.
 pub(super) fn run_operator<'a>(
-    s: &'a mut Session,
+    session: &'a mut Session,
     operator: &'a Operator,
     run: Run<'a>,
     tree: Tree<'a>,
@@ -20,16 +20,16 @@ pub(super) fn run_operator<'a>(
     Box::pin(async move {
         let properties = operator.properties();
         if properties.needs_validation {
-            Box::pin(validate::check(s, properties.shards, 0, run)).await?;
+            Box::pin(validate::check(session, properties.shards, 0, run)).await?;
         }
-        let profiled = s.client.statement.profile.enter(properties.name, b"");
+        let profiled = session.client.statement.profile.enter(properties.name, b"");
         let is_hidden =
-            properties.needs_read_views && snapshot::open_hidden(s, tree.plan, operator);
-        let attempt = execute(s, operator, run, tree).await;
+            properties.needs_read_views && snapshot::open_hidden(session, tree.plan, operator);
+        let attempt = execute(session, operator, run, tree).await;
         if is_hidden {
-            snapshot::close_hidden(s, attempt.as_ref().ok()).await;
+            snapshot::close_hidden(session, attempt.as_ref().ok()).await;
         }
-        let profile = &s.client.statement.profile;
+        let profile = &session.client.statement.profile;
         match &attempt {
             Ok(outcome) => profile.leave(profiled, &outcome.shards, outcome.output()),
             Err(NoResult::Declined(why) | NoResult::Unsupported(why)) => {
@@ -42,33 +42,35 @@ pub(super) fn run_operator<'a>(
 }
 
 fn execute<'a>(
-    s: &'a mut Session,
+    session: &'a mut Session,
     operator: &'a Operator,
     run: Run<'a>,
     tree: Tree<'a>,
 ) -> LocalBoxFuture<'a, Attempt> {
     match operator {
-        Operator::One(shard) => Box::pin(shard.execute(s, run, tree)),
-        Operator::Any => {
-            Box::pin(async move { any_shard(s, run.catalog).execute(s, run, tree).await })
-        }
-        Operator::Scatter(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::LockByKeys(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Merge(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Partial(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Subqueries(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::LookupJoin(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Broadcast(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Lookup(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::InsertSelect(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Gather(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::WriteByKey(route) => Box::pin(route.execute(s, run, tree)),
-        Operator::Stage(route) => Box::pin(route.execute(s, run, tree)),
+        Operator::One(shard) => Box::pin(shard.execute(session, run, tree)),
+        Operator::Any => Box::pin(async move {
+            any_shard(session, run.catalog)
+                .execute(session, run, tree)
+                .await
+        }),
+        Operator::Scatter(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::LockByKeys(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Merge(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Partial(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Subqueries(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::LookupJoin(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Broadcast(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Lookup(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::InsertSelect(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Gather(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::WriteByKey(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Stage(route) => Box::pin(route.execute(session, run, tree)),
     }
 }
 
 impl Execute for ShardId {
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        Ok(leased::run(s, *self, tree.plan.pin, run).await?)
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        Ok(leased::run(session, *self, tree.plan.pin, run).await?)
     }
 }

@@ -15,8 +15,8 @@ use txn::TransactionMode;
 const LARGE_ROWS: u64 = 5_000;
 
 /// Returns the inputs for routing with `choice`.
-pub(super) fn context<'a>(s: &Session, run: Run<'a>, choice: PlanChoice) -> RouteContext<'a> {
-    let mut cx = run.route_context(s);
+pub(super) fn context<'a>(session: &Session, run: Run<'a>, choice: PlanChoice) -> RouteContext<'a> {
+    let mut cx = run.route_context(session);
     cx.session.choice = choice;
     cx
 }
@@ -24,30 +24,35 @@ pub(super) fn context<'a>(s: &Session, run: Run<'a>, choice: PlanChoice) -> Rout
 /// Completes `choice` for the next attempt. Asks the shards for estimates if a gather would be next, and a
 /// plan for large tables exists.
 pub(crate) async fn choose(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     mut choice: PlanChoice,
     run: Run<'_>,
 ) -> Result<PlanChoice, ExecError> {
     choice.declined = choice.declined.union(run.plan.unsupported.get());
-    if s.client.plan_mode == PlanMode::Gather {
+    if session.client.plan_mode == PlanMode::Gather {
         choice.declined.insert(Strategy::InsertSelect);
     }
     // A gather may lock more rows than it returns, which other sessions would then skip.
-    let skips_locked = f.flags.skips_locked && f.access == Access::LockingRead;
-    let must_gather = s.client.plan_mode == PlanMode::Gather && f.can_gather() && !skips_locked;
+    let skips_locked = query.flags.skips_locked && query.access == Access::LockingRead;
+    let must_gather =
+        session.client.plan_mode == PlanMode::Gather && query.can_gather() && !skips_locked;
     if must_gather || stale_types::may_affect(run) {
         choice.declined = choice.declined.union(Strategies::ALL_BUT_GATHER);
     }
-    let Some(plan) = f.cross_shard.as_ref().filter(|_| f.access == Access::Read) else {
+    let Some(plan) = query
+        .cross_shard
+        .as_ref()
+        .filter(|_| query.access == Access::Read)
+    else {
         return Ok(choice);
     };
-    choice.declined = choice.declined.union(ruled_out_by_session(s, f));
-    let is_forced = s.client.plan_mode == PlanMode::Broadcast;
+    choice.declined = choice.declined.union(ruled_out_by_session(session, query));
+    let is_forced = session.client.plan_mode == PlanMode::Broadcast;
     if !plan.read.depends_on_estimates() {
         return Ok(choice);
     }
-    if !can_broadcast(s, f) {
+    if !can_broadcast(session, query) {
         choice.declined.insert(Strategy::Broadcast);
     }
     let is_open = [Strategy::Broadcast, Strategy::TableAggregation]
@@ -55,21 +60,21 @@ pub(crate) async fn choose(
         .any(|s| choice.allows(*s));
     let is_known =
         choice.large_table.is_some() || !is_forced && run.plan.estimates.are_tables_small();
-    if !is_open || is_known || s.branches.locked().next().is_some() {
+    if !is_open || is_known || session.branches.locked().next().is_some() {
         return Ok(choice);
     }
-    let cx = context(s, run, choice);
-    let gather = match f.route(&cx) {
-        Ok(Operator::Partial(route)) if route.gather.is_some() => f.route_by_gather(&cx),
+    let cx = context(session, run, choice);
+    let gather = match query.route(&cx) {
+        Ok(Operator::Partial(route)) if route.gather.is_some() => query.route_by_gather(&cx),
         next => next,
     };
     let Ok(Operator::Gather(gather)) = gather else {
         return Ok(choice);
     };
-    let Some(estimates) = Box::pin(table_estimates::of(s, &gather, run)).await? else {
+    let Some(estimates) = Box::pin(table_estimates::of(session, &gather, run)).await? else {
         return Ok(choice);
     };
-    let pool = &s.worker.shared.pool;
+    let pool = &session.worker.shared.pool;
     let limits = CostLimits {
         large_rows: if is_forced {
             0
@@ -88,8 +93,8 @@ pub(crate) async fn choose(
     })
 }
 
-fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
-    let client = &s.client;
+fn ruled_out_by_session(session: &Session, query: &QueryPlan) -> Strategies {
+    let client = &session.client;
     let mut out = Strategies::default();
     match client.plan_mode {
         PlanMode::Auto => {}
@@ -99,7 +104,10 @@ fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
     // In mode `single`, the first input would tie the client's transaction to its shard.
     let is_single =
         client.transactions.mode.unwrap_or(client.default_mode) == TransactionMode::Single;
-    if is_single && !snapshot::is_autocommit_read(s, f) && !s.branches.transaction.is_hidden() {
+    if is_single
+        && !snapshot::is_autocommit_read(session, query)
+        && !session.branches.transaction.is_hidden()
+    {
         out.insert(Strategy::LookupJoin);
         out.insert(Strategy::Subqueries);
     }
@@ -108,8 +116,8 @@ fn ruled_out_by_session(s: &Session, f: &QueryPlan) -> Strategies {
 
 /// Returns true if the session's connections may get temporary tables. Replicas never do, so that they
 /// cannot log a transaction of their own.
-fn can_broadcast(s: &Session, f: &QueryPlan) -> bool {
-    snapshot::allows_temporary_tables(s, f)
-        && s.client.statement.replica_demand.is_none()
-        && s.branches.iter().all(|b| b.pins.is_empty())
+fn can_broadcast(session: &Session, query: &QueryPlan) -> bool {
+    snapshot::allows_temporary_tables(session, query)
+        && session.client.statement.replica_demand.is_none()
+        && session.branches.iter().all(|b| b.pins.is_empty())
 }

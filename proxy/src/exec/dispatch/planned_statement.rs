@@ -20,37 +20,43 @@ pub(crate) struct PlannedText<'t> {
 impl<'t> PlannedText<'t> {
     /// Tokenizes and plans the text under the session's settings. Fails on a syntax error.
     pub(crate) fn new(
-        s: &Session,
+        session: &Session,
         catalog: &Arc<Catalog>,
         text: &'t [u8],
     ) -> Result<Self, ExecError> {
-        let mut lexed = s.lex(text)?;
+        let mut lexed = session.lex(text)?;
         Ok(Self {
             text,
-            plan: plan(&s.worker, &s.client, catalog, text, &mut lexed),
+            plan: plan(&session.worker, &session.client, catalog, text, &mut lexed),
             lexed,
             catalog: catalog.clone(),
         })
     }
 
     /// Plans against the current catalog, after a wait during which tables may have moved.
-    pub(crate) fn current(s: &Session, text: &'t [u8]) -> Result<Self, ExecError> {
-        Self::new(s, &s.client.catalog(&s.worker), text)
+    pub(crate) fn current(session: &Session, text: &'t [u8]) -> Result<Self, ExecError> {
+        Self::new(session, &session.client.catalog(&session.worker), text)
     }
 
     /// Plans a statement again, against the current catalog and the session's current settings.
-    pub(crate) fn again(s: &Session, text: &'t [u8], lexed: &Lexed) -> Self {
-        let catalog = s.client.catalog(&s.worker);
+    pub(crate) fn again(session: &Session, text: &'t [u8], lexed: &Lexed) -> Self {
+        let catalog = session.client.catalog(&session.worker);
         let mut lexed = lexed.clone();
         let plan = if lexed.matches_name_case(catalog.lower_case_names) {
             let settings = lexed.key.iter().rposition(|b| *b == 0xff);
             lexed.key.truncate(settings.unwrap_or(0));
-            plan(&s.worker, &s.client, &catalog, text, &mut lexed)
+            plan(&session.worker, &session.client, &catalog, text, &mut lexed)
         } else {
             // The statement will be refused. Bypass the cache, which may have a plan for the same text under
             // the current name case setting.
             let calls = StoredCalls::Unknown;
-            new_plan(&s.worker, &s.client, &catalog, (text, &lexed), calls)
+            new_plan(
+                &session.worker,
+                &session.client,
+                &catalog,
+                (text, &lexed),
+                calls,
+            )
         };
         Self {
             text,

@@ -19,49 +19,54 @@ use wire::command::prepare::Prepared;
 const NO_SUCH_TABLE: u16 = 1146;
 
 /// Returns the statement's parameter and column metadata, or `None` if the proxy runs it itself.
-pub(crate) async fn describe(s: &mut Session, run: Run<'_>) -> Result<Option<Prepared>, ExecError> {
-    describe_text(s, run, false).await
+pub(crate) async fn describe(
+    session: &mut Session,
+    run: Run<'_>,
+) -> Result<Option<Prepared>, ExecError> {
+    describe_text(session, run, false).await
 }
 
 /// Describes one text. An `is_one_off` text embeds current rows and will not recur, so it is not cached.
 async fn describe_text(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     is_one_off: bool,
 ) -> Result<Option<Prepared>, ExecError> {
     let mut warnings = Default::default();
-    if let Some(text) = super::statement::system_table_query(s, run, &mut warnings).await? {
-        let planned = PlannedText::current(s, &text)?;
+    if let Some(text) = super::statement::system_table_query(session, run, &mut warnings).await? {
+        let planned = PlannedText::current(session, &text)?;
         let other = planned.in_place_of(run);
-        s.client.authorize(other.catalog, &other.plan.privileges)?;
-        return Box::pin(describe_text(s, other, true)).await;
+        session
+            .client
+            .authorize(other.catalog, &other.plan.privileges)?;
+        return Box::pin(describe_text(session, other, true)).await;
     }
-    let _using = run.track_catalog_use(s);
+    let _using = run.track_catalog_use(session);
     let text = run.text;
     let lexed = run.lexed;
     let plan = run.plan;
-    let Some(shard) = metadata_shard(s, run)? else {
+    let Some(shard) = metadata_shard(session, run)? else {
         return Ok(None);
     };
     // The current session values have the same types as those of any later execution.
     let replaced = plan.flags.uses_session_values();
-    let replaced = replaced.then(|| session_functions::replace(s, text, &lexed.tokens));
+    let replaced = replaced.then(|| session_functions::replace(session, text, &lexed.tokens));
     let text = replaced.as_deref().unwrap_or(text);
-    match prepare_on(s, shard, text, plan, is_one_off).await {
+    match prepare_on(session, shard, text, plan, is_one_off).await {
         Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => {
             if let Some(table) = missed_table(&err, run)
-                && Box::pin(table_exists(s, &table, run)).await?
+                && Box::pin(table_exists(session, &table, run)).await?
             {
                 let refusal = ReadError::CrossShardTemporary {
                     table: table.to_string(),
                 };
-                let owner = owning_shard(s).unwrap_or(shard);
-                return match Box::pin(prepare_on(s, owner, text, plan, true)).await {
+                let owner = owning_shard(session).unwrap_or(shard);
+                return match Box::pin(prepare_on(session, owner, text, plan, true)).await {
                     Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => Err(refusal.into()),
                     prepared => prepared.map(Some),
                 };
             }
-            let prepared = Box::pin(describe_with_gather(s, run, text)).await?;
+            let prepared = Box::pin(describe_with_gather(session, run, text)).await?;
             prepared.map(Some).ok_or(ExecError::Server(err))
         }
         prepared => prepared.map(Some),
@@ -71,7 +76,7 @@ async fn describe_text(
 /// Describes a statement on unsharded tables of different shards, which no single server can prepare. Returns
 /// `None` if the statement has no gather plan.
 async fn describe_with_gather(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     text: &[u8],
 ) -> Result<Option<Prepared>, ExecError> {
@@ -82,11 +87,11 @@ async fn describe_with_gather(
     let Some((Ok(gather), staged)) = cross_shard.map(|t| (&t.gather, t.staged.as_ref())) else {
         return Ok(None);
     };
-    let route = gather.without_rows(&run.route_context(s))?;
+    let route = gather.without_rows(&run.route_context(session))?;
     // Release idle connections before waiting for others.
-    s.branches.release_idle();
+    session.branches.release_idle();
     let prepared = crate::exec::read::gather::result_metadata::prepare_statement(
-        s,
+        session,
         run.catalog,
         &route,
         staged,
@@ -96,19 +101,19 @@ async fn describe_with_gather(
 }
 
 /// Returns the shard that can describe the statement, or `None` if no shard runs it.
-fn metadata_shard(s: &Session, run: Run<'_>) -> Result<Option<ShardId>, ExecError> {
+fn metadata_shard(session: &Session, run: Run<'_>) -> Result<Option<ShardId>, ExecError> {
     let catalog = run.catalog;
-    let any = || crate::exec::any_shard(s, catalog);
+    let any = || crate::exec::any_shard(session, catalog);
     match &run.plan.plan {
         Plan::Local(local) => match **local {
             Local::SetStatement(at) | Local::ExplainOnShard(at) => {
-                inner_statement_shard(s, at, run)
+                inner_statement_shard(session, at, run)
             }
             _ => Ok(None),
         },
         Plan::Ddl(_) => Ok(None),
         // The connection that has the session's temporary tables knows the other tables too.
-        Plan::Temporary(t) => match owning_shard(s) {
+        Plan::Temporary(t) => match owning_shard(session) {
             Some(owner) => Ok(Some(owner)),
             None => Err(t.refusal.clone().into()),
         },
@@ -127,12 +132,14 @@ fn metadata_shard(s: &Session, run: Run<'_>) -> Result<Option<ShardId>, ExecErro
             let tokens = &run.lexed.tokens;
             let cx = RouteContext {
                 catalog,
-                args: s.client.args(&s.worker.text_keys, run.text, tokens, &[]),
+                args: session
+                    .client
+                    .args(&session.worker.text_keys, run.text, tokens, &[]),
                 session: SessionFacts::default(),
             };
             Ok(Some(match f.shard_to_prepare_on(&cx) {
                 Some(shard) if f.tables.is_empty() => {
-                    crate::exec::shard_without_tables(s, catalog, f, shard)
+                    crate::exec::shard_without_tables(session, catalog, f, shard)
                 }
                 Some(shard) => shard,
                 None => any(),
@@ -143,15 +150,15 @@ fn metadata_shard(s: &Session, run: Run<'_>) -> Result<Option<ShardId>, ExecErro
 
 /// Returns the shard that can describe the inner statement of SET STATEMENT ... FOR.
 fn inner_statement_shard(
-    s: &Session,
+    session: &Session,
     at: usize,
     run: Run<'_>,
 ) -> Result<Option<ShardId>, ExecError> {
     let first = run.lexed.tokens.first();
     let is_set = first.is_some_and(|t| is_word(run.text, *t, b"SET"));
-    let inner = PlannedText::new(s, run.catalog, run.text_from(at))?;
+    let inner = PlannedText::new(session, run.catalog, run.text_from(at))?;
     let plan = &inner.plan;
-    s.client.authorize(run.catalog, &plan.privileges)?;
+    session.client.authorize(run.catalog, &plan.privileges)?;
     // Only SET STATEMENT can contain another prefix, which bounds the recursion.
     if let Plan::Local(local) = &plan.plan
         && matches!(**local, Local::SetStatement(_) | Local::ExplainOnShard(_))
@@ -159,11 +166,11 @@ fn inner_statement_shard(
     {
         return Err(Refusal::syntax("expected a query or DML statement after EXPLAIN").into());
     }
-    metadata_shard(s, inner.in_place_of(run))
+    metadata_shard(session, inner.in_place_of(run))
 }
 
 async fn prepare_on(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     text: &[u8],
     plan: &CachedPlan,
@@ -172,12 +179,12 @@ async fn prepare_on(
     let key = if is_one_off {
         ONCE
     } else {
-        statement_key(s, text, s.client.database.on_servers())
+        statement_key(session, text, session.client.database.on_servers())
     };
-    let epoch = s.worker.epoch();
+    let epoch = session.worker.epoch();
     // Metadata that may depend on a session's temporary tables cannot be shared.
-    let is_shareable = !is_one_off && !s.branches.iter().any(|b| b.pins.may_have_tables());
-    if let Some(p) = s
+    let is_shareable = !is_one_off && !session.branches.iter().any(|b| b.pins.may_have_tables());
+    if let Some(p) = session
         .worker
         .texts
         .prepared_definitions(epoch, key)
@@ -186,9 +193,9 @@ async fn prepare_on(
         return Ok((*p).clone());
     }
     let variables = plan.flags.reads_user_variables;
-    let worker = &s.worker;
-    let client = &s.client;
-    let branches = &mut s.branches;
+    let worker = &session.worker;
+    let client = &session.client;
+    let branches = &mut session.branches;
     // A server blocks here on a table that another session is altering or has locked.
     let preparing = async {
         let branch = branches
@@ -204,9 +211,10 @@ async fn prepare_on(
             Err(e) => Err(branches.abort(e).await),
         }
     };
-    let prepared = cancellable(worker, &s.io, &client.info, preparing).await??;
+    let prepared = cancellable(worker, &session.io, &client.info, preparing).await??;
     if is_shareable {
-        s.worker
+        session
+            .worker
             .texts
             .cache_prepared_definitions(epoch, key, &prepared);
     }

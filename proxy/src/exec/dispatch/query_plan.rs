@@ -20,24 +20,24 @@ use router::{Operator, Plan, QueryPlan, Refusal, Target};
 
 /// Runs a query plan on the instances that the enclosing statement uses.
 pub(crate) fn run_query_plan<'a>(
-    s: &'a mut Session,
-    f: &'a QueryPlan,
+    session: &'a mut Session,
+    query: &'a QueryPlan,
     run: Run<'a>,
 ) -> LocalBoxFuture<'a, ExecResult> {
-    Box::pin(run_with_fallbacks(s, f, None, run))
+    Box::pin(run_with_fallbacks(session, query, None, run))
 }
 
 /// Binds and runs operators until one produces the result or fails. Each round rules something out: a
 /// strategy, the cached estimates, the replicas, or a plan that lacks a temporary table of the session.
 pub(super) async fn run_with_fallbacks(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     mut replicas: Option<ReplicaRead>,
     run: Run<'_>,
 ) -> ExecResult {
     // As on a server, a statement that opens no table does not consume SET TRANSACTION.
-    let keeps_next = run.plan.flags.keeps_conditions && !s.branches.in_transaction();
-    let next = s.branches.next.take_if(|_| keeps_next);
+    let keeps_next = run.plan.flags.keeps_conditions && !session.branches.in_transaction();
+    let next = session.branches.next.take_if(|_| keeps_next);
     let mut without_cursor = None;
     let mut join: Option<TemporaryJoin> = None;
     let mut attempts: Option<Box<Attempts>> = None;
@@ -46,28 +46,28 @@ pub(super) async fn run_with_fallbacks(
         let run = join.as_ref().map_or(run, |join| join.in_place_of(run));
         let f = match &run.plan.plan {
             Plan::Query(replanned) if join.is_some() => replanned,
-            _ => f,
+            _ => query,
         };
         if let Some(bound) = bound
             && run.wants_cursor()
             && without_cursor.is_none()
-            && declines_cursor(s, f, run).await
+            && declines_cursor(session, f, run).await
         {
             // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
             if let Some(statement) = bound.cursor_owner {
-                close_cursor(s, statement);
+                close_cursor(session, statement);
             }
             without_cursor = Some(Box::new(bound.without_cursor()));
         }
         let run = run.with_bound(without_cursor.as_deref().or(bound));
         let choice = attempts.as_ref().map(|a| a.choice).unwrap_or_default();
-        let done = match bind(s, f, choice, run).await {
-            Ok(Operator::One(shard)) => run_on_shard(s, f, shard, run).await,
+        let done = match bind(session, f, choice, run).await {
+            Ok(Operator::One(shard)) => run_on_shard(session, f, shard, run).await,
             Ok(operator) => {
                 let attempts = attempts.get_or_insert_with(|| Attempts::new(run, run_query_plan));
-                let Some(done) = Box::pin(attempts.make(s, f, operator, run)).await else {
+                let Some(done) = Box::pin(attempts.make(session, f, operator, run)).await else {
                     // Never wait for connections while holding idle ones.
-                    s.branches.release_idle();
+                    session.branches.release_idle();
                     continue;
                 };
                 done
@@ -78,17 +78,17 @@ pub(super) async fn run_with_fallbacks(
             }
         };
         if let Some(attempts) = attempts.take() {
-            Box::pin(attempts.finish(s, &done, run)).await;
+            Box::pin(attempts.finish(session, &done, run)).await;
         }
-        let needs_primaries = |read| replica_read::end(s, read, &done);
+        let needs_primaries = |read| replica_read::end(session, read, &done);
         if replicas.take().is_some_and(needs_primaries) {
-            Box::pin(s.branches.rollback_all()).await;
+            Box::pin(session.branches.rollback_all()).await;
             continue;
         }
         let Some(table) = shard_error(&done).and_then(|err| missed_table(err, run)) else {
             break done;
         };
-        let planned = Box::pin(TemporaryJoin::plan(s, &table, run)).await;
+        let planned = Box::pin(TemporaryJoin::plan(session, &table, run)).await;
         match planned {
             Ok(None) => break done,
             Ok(planned) => join = planned,
@@ -96,34 +96,34 @@ pub(super) async fn run_with_fallbacks(
         }
     };
     if next.is_some() {
-        s.branches.next = next;
+        session.branches.next = next;
     }
     done
 }
 
 /// Returns the first operator that `choice` allows, narrowed to one shard if the session knows which.
 async fn bind(
-    s: &Session,
-    f: &QueryPlan,
+    session: &Session,
+    query: &QueryPlan,
     choice: PlanChoice,
     run: Run<'_>,
 ) -> Result<Operator, Refusal> {
-    let mut routed = route(s, f, choice, run);
+    let mut routed = route(session, query, choice, run);
     if run.plan.text_keys.has_misses() {
-        let any = any_shard(s, run.catalog);
-        if collation_weights::fetch_missing(&s.worker, run.catalog, any).await {
-            routed = route(s, f, choice, run);
+        let any = any_shard(session, run.catalog);
+        if collation_weights::fetch_missing(&session.worker, run.catalog, any).await {
+            routed = route(session, query, choice, run);
         }
     }
     let operator = routed?;
     let shard = match operator {
-        Operator::One(shard) if f.tables.is_empty() => {
-            Some(shard_without_tables(s, run.catalog, f, shard))
+        Operator::One(shard) if query.tables.is_empty() => {
+            Some(shard_without_tables(session, run.catalog, query, shard))
         }
         Operator::One(shard) => Some(shard),
-        Operator::Any => Some(any_shard(s, run.catalog)),
-        Operator::Lookup(_) => lookup::shard_of_reread(s, f, run),
-        _ if operator.properties().only_streams => lookup::shard_of_reread(s, f, run),
+        Operator::Any => Some(any_shard(session, run.catalog)),
+        Operator::Lookup(_) => lookup::shard_of_reread(session, query, run),
+        _ if operator.properties().only_streams => lookup::shard_of_reread(session, query, run),
         _ => None,
     };
     Ok(shard.map_or(operator, Operator::One))
@@ -131,54 +131,61 @@ async fn bind(
 
 /// Chooses the operator. The arguments of a routine may be user variables of the session.
 fn route(
-    s: &Session,
-    f: &QueryPlan,
+    session: &Session,
+    query: &QueryPlan,
     choice: PlanChoice,
     run: Run<'_>,
 ) -> Result<Operator, Refusal> {
-    let cx = context(s, run, choice);
-    let Target::Routine(target) = &f.target else {
-        return f.route(&cx);
+    let cx = context(session, run, choice);
+    let Target::Routine(target) = &query.target else {
+        return query.route(&cx);
     };
-    let mut pins = s.branches.iter().map(|b| &b.pins);
+    let mut pins = session.branches.iter().map(|b| &b.pins);
     let are_known = pins.all(|pins| !pins.user_variables && !pins.local_variables);
     let variable = |name: &str| {
-        let literal = s.client.settings.all.get(name).unwrap_or("NULL");
+        let literal = session.client.settings.all.get(name).unwrap_or("NULL");
         are_known.then(|| literal.to_string())
     };
     target.shard(&cx.args, &variable).map(Operator::One)
 }
 
 /// Runs the whole statement on one shard, through a pipeline if it can.
-async fn run_on_shard(s: &mut Session, f: &QueryPlan, shard: ShardId, run: Run<'_>) -> ExecResult {
+async fn run_on_shard(
+    session: &mut Session,
+    query: &QueryPlan,
+    shard: ShardId,
+    run: Run<'_>,
+) -> ExecResult {
     if run.plan.flags.may_show_sizes {
-        let edits = f.schema_edits(run.catalog, &run.route_context(s).args);
+        let edits = query.schema_edits(run.catalog, &run.route_context(session).args);
         if !edits.is_empty() && !run.wants_cursor() {
-            return Box::pin(schema_tables::run(s, shard, edits, run)).await;
+            return Box::pin(schema_tables::run(session, shard, edits, run)).await;
         }
     }
     if run.plan.flags.runs_statements && !run.plan.routines.preserves_transaction {
         let text = (run.text, &run.lexed.tokens[..]);
-        Box::pin(procedure_check::check(s, shard, text)).await?;
+        Box::pin(procedure_check::check(session, shard, text)).await?;
     }
-    let replica = s.client.replica_for(&s.worker, shard);
-    if (replica.is_some() || !s.worker.is_buffering(shard, Progress::Starting))
-        && let Some(pipe) = pipelined::pipeline(s, shard, replica.as_deref(), f, run)
+    let replica = session.client.replica_for(&session.worker, shard);
+    if (replica.is_some() || !session.worker.is_buffering(shard, Progress::Starting))
+        && let Some(pipe) = pipelined::pipeline(session, shard, replica.as_deref(), query, run)
     {
-        let _using = s.worker.use_primary(Some(shard), &s.client.info);
-        if let Some(outcome) = pipelined::run(s, &pipe, shard, run).await? {
-            *s.client.statement.has_read_replica.get_mut() |= replica.is_some();
+        let _using = session
+            .worker
+            .use_primary(Some(shard), &session.client.info);
+        if let Some(outcome) = pipelined::run(session, &pipe, shard, run).await? {
+            *session.client.statement.has_read_replica.get_mut() |= replica.is_some();
             return Ok(outcome);
         }
     }
-    Box::pin(leased::run(s, shard, f.pin, run)).await
+    Box::pin(leased::run(session, shard, query.pin, run)).await
 }
 
 /// Returns true if a cursor would span shards, pin the session to a replica, or keep the rows from a sink in
 /// the proxy.
-async fn declines_cursor(s: &Session, f: &QueryPlan, run: Run<'_>) -> bool {
-    match bind(s, f, PlanChoice::default(), run).await {
-        Ok(_) => s.branches.is_on_replica() || !run.sink.is_client(),
+async fn declines_cursor(session: &Session, query: &QueryPlan, run: Run<'_>) -> bool {
+    match bind(session, query, PlanChoice::default(), run).await {
+        Ok(_) => session.branches.is_on_replica() || !run.sink.is_client(),
         Err(refusal) => matches!(refusal.cause(), Cause::Read(ReadError::Cursor)),
     }
 }

@@ -44,16 +44,16 @@ fn is_plain_read(plan: &PlannedStatement) -> bool {
 }
 
 /// Returns true in autocommit mode or a READ ONLY transaction, if nothing ties the session to primaries.
-fn session_allows(s: &Session) -> bool {
-    let branches = &s.branches;
-    let client = &s.client;
+fn session_allows(session: &Session) -> bool {
+    let branches = &session.branches;
+    let client = &session.client;
     let is_read_only = match branches.transaction.open() {
         None => client.settings.autocommit && branches.are_unused(),
         Some(open) => {
             let next = branches.next.as_ref().and_then(|n| n.read_only);
             open.begin.read_only.or(next) == Some(true)
                 && !open.begin.snapshot
-                && isolation_level(s) != Isolation::Serializable
+                && isolation_level(session) != Isolation::Serializable
                 && branches.iter().all(|b| b.pins.is_empty())
         }
     };
@@ -64,13 +64,13 @@ fn session_allows(s: &Session) -> bool {
 
 /// Returns the instances that may serve a statement, whatever the state of the replicas.
 pub(crate) fn preference(
-    s: &Session,
+    session: &Session,
     plan: &PlannedStatement,
     text: &[u8],
     tokens: &[Token],
 ) -> ReadPreference {
-    let chosen = hint(text, tokens).unwrap_or(s.client.reads.preference());
-    if !chosen.is_primary() && is_plain_read(plan) && session_allows(s) {
+    let chosen = hint(text, tokens).unwrap_or(session.client.reads.preference());
+    if !chosen.is_primary() && is_plain_read(plan) && session_allows(session) {
         chosen
     } else {
         ReadPreference::Primary
@@ -78,14 +78,14 @@ pub(crate) fn preference(
 }
 
 /// Records whether an admitted statement may write, for read-your-writes.
-pub(super) fn note_statement(s: &mut Session, run: Run<'_>) {
+pub(super) fn note_statement(session: &mut Session, run: Run<'_>) {
     let flags = run.plan.flags;
-    s.branches.has_written |= flags.changes_rows
+    session.branches.has_written |= flags.changes_rows
         || flags.loads
         || flags.stored_code
         || flags.analyzes_dml
         || matches!(run.plan.plan, Plan::Ddl(_));
-    s.client.statement.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
+    session.client.statement.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
 }
 
 /// A query that may use replicas, with the state of the client's output before it.
@@ -96,11 +96,11 @@ pub(super) struct ReplicaRead {
 }
 
 /// Lets a query use replicas if it may. In that case [`end`] must follow.
-pub(super) fn begin(s: &mut Session, run: Run<'_>) -> Option<ReplicaRead> {
-    if !s.worker.has_replicas() || s.client.statement.replica_demand.is_some() {
+pub(super) fn begin(session: &mut Session, run: Run<'_>) -> Option<ReplicaRead> {
+    if !session.worker.has_replicas() || session.client.statement.replica_demand.is_some() {
         return None;
     }
-    let chosen = preference(s, run.plan, run.text, &run.lexed.tokens);
+    let chosen = preference(session, run.plan, run.text, &run.lexed.tokens);
     if chosen.is_primary() || run.wants_cursor() {
         return None;
     }
@@ -110,34 +110,35 @@ pub(super) fn begin(s: &mut Session, run: Run<'_>) -> Option<ReplicaRead> {
     if altered.any(|table| run.plan.mentions.may_reference(table))
         || moving.is_some_and(|m| m.is_buffering())
     {
-        count(&s.worker.shared.metrics.replica_fallbacks);
+        count(&session.worker.shared.metrics.replica_fallbacks);
         return None;
     }
     let epoch = run.catalog.epoch;
-    let last_write = s.client.reads.last_write;
+    let last_write = session.client.reads.last_write;
     let is_any = chosen == ReadPreference::Any;
-    s.client.statement.replica_demand = s.worker.replica_demand(epoch, last_write, is_any);
+    session.client.statement.replica_demand =
+        session.worker.replica_demand(epoch, last_write, is_any);
     Some(ReplicaRead {
-        may_retry: !s.branches.in_transaction() && run.sink.is_client(),
-        output: s.io.mark(),
-        sent_bytes: s.io.bytes().1,
+        may_retry: !session.branches.in_transaction() && run.sink.is_client(),
+        output: session.io.mark(),
+        sent_bytes: session.io.bytes().1,
     })
 }
 
 /// Ends a query's use of replicas. Returns true if it lost one in time to be retried on the primaries.
-pub(super) fn end(s: &mut Session, read: ReplicaRead, done: &ExecResult) -> bool {
-    let is_unsent = s.io.mark() == read.output && s.io.bytes().1 == read.sent_bytes;
+pub(super) fn end(session: &mut Session, read: ReplicaRead, done: &ExecResult) -> bool {
+    let is_unsent = session.io.mark() == read.output && session.io.bytes().1 == read.sent_bytes;
     let failure = done.as_ref().err().filter(|_| read.may_retry && is_unsent);
-    let demand = s.client.statement.replica_demand.take();
-    let has_read = s.client.statement.has_read_replica.take();
+    let demand = session.client.statement.replica_demand.take();
+    let has_read = session.client.statement.has_read_replica.take();
     // A query with subqueries runs in a hidden transaction, whose rollback may hide the cause.
     let is_outage = matches!(failure, Some(ExecError::Error(error)) if matches!(
         error.cause(),
         Cause::Availability(_)
             | Cause::Transaction(TransactionError::RolledBack { .. } | TransactionError::LostBranch)
     ));
-    let retries = has_read && is_outage && matches!(s.client.info.kill_state(), Kill::No);
-    let metrics = &s.worker.shared.metrics;
+    let retries = has_read && is_outage && matches!(session.client.info.kill_state(), Kill::No);
+    let metrics = &session.worker.shared.metrics;
     if has_read && !retries {
         count(&metrics.replica_reads);
     } else if retries || demand.is_some_and(|d| !d.includes_primary) {
@@ -145,22 +146,30 @@ pub(super) fn end(s: &mut Session, read: ReplicaRead, done: &ExecResult) -> bool
     }
     if has_read {
         // Whatever the statement does next must not find these connections.
-        s.branches.release_idle();
+        session.branches.release_idle();
     }
     retries
 }
 
 /// Returns true if a cross-shard operator needs no primary, and so need not wait for a switchover.
-pub(super) fn avoids_primaries(s: &Session, operator: &Operator) -> bool {
-    let has_replica = |shard: &ShardId| s.client.replica_for(&s.worker, *shard).is_some();
+pub(super) fn avoids_primaries(session: &Session, operator: &Operator) -> bool {
+    let has_replica = |shard: &ShardId| {
+        session
+            .client
+            .replica_for(&session.worker, *shard)
+            .is_some()
+    };
     let properties = operator.properties();
-    !s.branches.in_transaction()
+    !session.branches.in_transaction()
         && properties.only_streams
         && properties.shards.iter().all(has_replica)
 }
 
 /// Admits a statement to a READ ONLY transaction that has a branch on a replica.
-pub(super) async fn check_transaction(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+pub(super) async fn check_transaction(
+    session: &mut Session,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     use Statement::{Ddl, Handler, Other, ServerAdmin, SqlExecute, SqlPrepare};
     // The server refuses DML itself. These statements would pin the connection, or commit and then write.
     let leaves_transaction = matches!(
@@ -173,23 +182,23 @@ pub(super) async fn check_transaction(s: &mut Session, run: Run<'_>) -> Result<(
         return Err(TransactionError::NeedsPrimary.into());
     }
     if has_tables {
-        catch_up(s, run.catalog.epoch).await?;
+        catch_up(session, run.catalog.epoch).await?;
     }
     Ok(())
 }
 
 /// Waits until the transaction's replicas have the tables as of `epoch`. The transaction's own metadata locks
 /// may block them, so it is rolled back after a timeout.
-async fn catch_up(s: &mut Session, epoch: u64) -> Result<(), ExecError> {
-    let deadline = Instant::now() + s.worker.replica_lag_max() + CATCH_UP_MARGIN;
+async fn catch_up(session: &mut Session, epoch: u64) -> Result<(), ExecError> {
+    let deadline = Instant::now() + session.worker.replica_lag_max() + CATCH_UP_MARGIN;
     loop {
         let mut behind = None;
-        for branch in s.branches.iter_mut() {
+        for branch in session.branches.iter_mut() {
             if branch.replica_epoch.is_none_or(|known| known >= epoch) {
                 continue;
             }
             let pool = branch.lease.pool();
-            if s.worker.has_applied(branch.shard, pool, epoch) {
+            if session.worker.has_applied(branch.shard, pool, epoch) {
                 branch.replica_epoch = Some(epoch);
             } else {
                 behind = Some(pool.login.shard.to_string());
@@ -201,8 +210,10 @@ async fn catch_up(s: &mut Session, epoch: u64) -> Result<(), ExecError> {
         if Instant::now() >= deadline {
             let why = "this replica is behind a change of the catalog".to_string();
             let cause = ShardError::from(AvailabilityError::Unreachable { shard, why });
-            return Err(s.branches.abort(cause).await);
+            return Err(session.branches.abort(cause).await);
         }
-        s.cancellable(tokio::time::sleep(POLL_INTERVAL)).await?;
+        session
+            .cancellable(tokio::time::sleep(POLL_INTERVAL))
+            .await?;
     }
 }

@@ -11,20 +11,26 @@ use crate::session::Session;
 use router::bind::scatter::{ScatterEffect, ScatterRoute};
 
 impl Execute for ScatterRoute {
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
         let shards = &self.shards;
         match self.effect {
-            ScatterEffect::Read => Ok(scatter::run(s, shards, run).await?),
-            ScatterEffect::Lock => Ok(reference_tables::run(s, shards, run).await?),
+            ScatterEffect::Read => Ok(scatter::run(session, shards, run).await?),
+            ScatterEffect::Lock => Ok(reference_tables::run(session, shards, run).await?),
             ScatterEffect::TrackedWrite => {
-                let tracked = update_delete::run(s, tree.plan, shards, run, async |_| Ok(true));
+                let tracked =
+                    update_delete::run(session, tree.plan, shards, run, async |_| Ok(true));
                 let outcome = Box::pin(tracked).await?;
                 outcome.ok_or(NoResult::Declined("the key changes cannot be tracked"))
             }
             ScatterEffect::Write | ScatterEffect::Replicate => {
                 let is_same = self.effect == ScatterEffect::Replicate;
-                let write = Write::same(shards, leased::request(s, run), is_same, tree.plan.flags);
-                let mut outcome = cross_shard_write::run(s, write, run.more).await?;
+                let write = Write::same(
+                    shards,
+                    leased::request(session, run),
+                    is_same,
+                    tree.plan.flags,
+                );
+                let mut outcome = cross_shard_write::run(session, write, run.more).await?;
                 // A shard's local insert id is not the statement's.
                 outcome.insert_id = outcome.insert_id.filter(|_| is_same);
                 Ok(outcome)

@@ -19,10 +19,13 @@ use std::rc::Rc;
 const CALLED_MAX: usize = 100;
 
 /// Replans a refused statement if the definitions of its stored functions allow it to run.
-pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPlan>>, ExecError> {
+pub(crate) async fn plan(
+    session: &Session,
+    run: Run<'_>,
+) -> Result<Option<Rc<CachedPlan>>, ExecError> {
     let is_refused = match &run.plan.plan {
         Plan::Query(f) if f.flags.stored_code && !matches!(f.target, Target::Routine(_)) => {
-            let routed = f.route(&run.route_context(s));
+            let routed = f.route(&run.route_context(session));
             routed.is_err_and(|refusal| refusal.class() == ErrorClass::Unsupported)
         }
         _ => false,
@@ -30,18 +33,18 @@ pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
     if !is_refused {
         return Ok(None);
     }
-    let database = s.client.database.name();
-    let flavor = s.worker.flavor.get();
+    let database = session.client.database.name();
+    let flavor = session.worker.flavor.get();
     let names = called(run.text, &run.lexed.tokens, database, flavor);
     let Some(names) = names.filter(|names| !names.is_empty()) else {
         return Ok(None);
     };
-    let looking_up = classify_calls(s, run.catalog, names);
-    let calls = s.cancellable(looking_up).await??;
+    let looking_up = classify_calls(session, run.catalog, names);
+    let calls = session.cancellable(looking_up).await??;
     let replan = || {
         new_plan(
-            &s.worker,
-            &s.client,
+            &session.worker,
+            &session.client,
             run.catalog,
             (run.text, run.lexed),
             calls,
@@ -52,7 +55,7 @@ pub(crate) async fn plan(s: &Session, run: Run<'_>) -> Result<Option<Rc<CachedPl
 
 /// Classifies these functions together with the routines that they call.
 async fn classify_calls(
-    s: &Session,
+    session: &Session,
     catalog: &Catalog,
     functions: Vec<TableName>,
 ) -> Result<StoredCalls, ExecError> {
@@ -63,7 +66,7 @@ async fn classify_calls(
         if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let function = load_routine(s, catalog, kind, &name).await?;
+        let function = load_routine(session, catalog, kind, &name).await?;
         let Some(function) = function.filter(|_| seen.len() <= CALLED_MAX) else {
             return Ok(StoredCalls::Unknown);
         };
@@ -77,7 +80,7 @@ async fn classify_calls(
 /// Loads a routine. Returns `None` unless all shards define it identically and it depends only on its
 /// arguments.
 async fn load_routine(
-    s: &Session,
+    session: &Session,
     catalog: &Catalog,
     kind: &str,
     name: &TableName,
@@ -85,7 +88,7 @@ async fn load_routine(
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
     for shard in catalog.native_shards() {
-        let mut lease = s.worker.own_lease(shard).await?;
+        let mut lease = session.worker.own_lease(shard).await?;
         let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);
         };
@@ -93,7 +96,7 @@ async fn load_routine(
             return Ok(None);
         }
     }
-    let flavor = s.worker.flavor.get();
+    let flavor = session.worker.flavor.get();
     Ok(first
         .and_then(|(create, mode)| StoredFunction::read(&create, &mode, &name.database, flavor)))
 }

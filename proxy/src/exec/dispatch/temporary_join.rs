@@ -35,31 +35,37 @@ impl TemporaryJoin {
     /// Plans the statement with the table `name` and all further temporary tables that the planner asks for.
     /// Returns `None` if the session has no such table.
     pub(super) async fn plan(
-        s: &mut Session,
+        session: &mut Session,
         name: &TableName,
         run: Run<'_>,
     ) -> Result<Option<Self>, ExecError> {
-        if !table_exists(s, name, run).await? {
+        if !table_exists(session, name, run).await? {
             return Ok(None);
         }
         // A gather with named locks takes the session's connection away.
-        let Some(owner) = owning_shard(s).filter(|_| !run.plan.flags.named_locks) else {
+        let Some(owner) = owning_shard(session).filter(|_| !run.plan.flags.named_locks) else {
             let table = name.to_string();
             return Err(ReadError::CrossShardTemporary { table }.into());
         };
-        s.client.statement.temporary_shard = Some(owner);
+        session.client.statement.temporary_shard = Some(owner);
         let read = async |conn: &mut ServerConn| schema::read::temporary_columns(conn, name).await;
-        let columns = run_steps(s, None, async |mut sources| {
+        let columns = run_steps(session, None, async |mut sources| {
             let conn = sources.conn(owner).await?;
             Ok(conn.ignoring_state_changes(read).await?)
         });
         let columns = columns.await?;
         let catalog = Arc::new(with_temporary_table(run.catalog, name, owner, columns));
         let sql = (run.text, run.lexed);
-        let plan = new_plan(&s.worker, &s.client, &catalog, sql, StoredCalls::Unknown);
+        let plan = new_plan(
+            &session.worker,
+            &session.client,
+            &catalog,
+            sql,
+            StoredCalls::Unknown,
+        );
         if plan.statement == sql::Statement::Update {
             // Only now is it known whose columns are assigned.
-            s.client.authorize(&catalog, &plan.privileges)?;
+            session.client.authorize(&catalog, &plan.privileges)?;
         }
         if !plan.flags.changes_rows {
             // The other strategies describe or estimate a query on connections that lack the table.
@@ -70,7 +76,8 @@ impl TemporaryJoin {
         match &join.plan.plan {
             Plan::Query(_) => Ok(Some(join)),
             Plan::Temporary(next) => {
-                let planned = Box::pin(Self::plan(s, &next.table, join.in_place_of(run))).await?;
+                let planned =
+                    Box::pin(Self::plan(session, &next.table, join.in_place_of(run))).await?;
                 Ok(Some(planned.ok_or_else(|| next.refusal.clone())?))
             }
             Plan::Refuse(refusal) => Err(refusal.clone().into()),
@@ -94,8 +101,8 @@ pub(super) fn missed_table(err: &ErrPacket, run: Run<'_>) -> Option<TableName> {
 }
 
 /// Returns the shard on which the session has, or may have, temporary tables.
-pub(crate) fn owning_shard(s: &Session) -> Option<ShardId> {
-    let find = |has: fn(&Branch) -> bool| s.branches.iter().find(|b| has(b));
+pub(crate) fn owning_shard(session: &Session) -> Option<ShardId> {
+    let find = |has: fn(&Branch) -> bool| session.branches.iter().find(|b| has(b));
     let known = find(|b| b.pins.temporary_tables);
     let found = known.or_else(|| find(|b| b.pins.stored_code));
     found.map(|b| b.shard)
@@ -103,11 +110,12 @@ pub(crate) fn owning_shard(s: &Session) -> Option<ShardId> {
 
 /// Returns true if the session's connection has a table that the catalog lacks.
 pub(super) async fn table_exists(
-    s: &mut Session,
+    session: &mut Session,
     name: &TableName,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let Some(owner) = owning_shard(s).filter(|_| !run.catalog.tables.contains_key(name)) else {
+    let Some(owner) = owning_shard(session).filter(|_| !run.catalog.tables.contains_key(name))
+    else {
         return Ok(false);
     };
     let table = name.quoted();
@@ -119,13 +127,13 @@ pub(super) async fn table_exists(
         }
         conn.check_readable(&table).await.map(|()| true)
     };
-    let acquiring = s
+    let acquiring = session
         .branches
-        .acquire_to_read(&s.worker, &s.client, owner, true);
+        .acquire_to_read(&session.worker, &session.client, owner, true);
     acquiring.await?;
-    match leased::run_command(s, owner, exists).await {
+    match leased::run_command(session, owner, exists).await {
         Ok(exists) => Ok(exists),
         Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(false),
-        Err(error) => Err(s.branches.abort_unless_server(error).await),
+        Err(error) => Err(session.branches.abort_unless_server(error).await),
     }
 }

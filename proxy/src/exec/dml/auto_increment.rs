@@ -17,24 +17,24 @@ pub(crate) fn no_ids() -> IdRange {
 
 /// Allocates `count` ids spaced by the session's, or else the servers', `auto_increment_increment`.
 pub(crate) async fn allocate_ids(
-    s: &Session,
+    session: &Session,
     table: &Table,
     count: u64,
 ) -> Result<IdRange, ExecError> {
     let set = |name: &str, default: u64| -> u64 {
-        let value = s.client.settings.all.get(name);
+        let value = session.client.settings.all.get(name);
         value
             .and_then(|v| v.trim_matches('\'').parse().ok())
             .unwrap_or(default)
     };
-    let (step, offset) = s.worker.default_id_steps.get();
+    let (step, offset) = session.worker.default_id_steps.get();
     let step = set("auto_increment_increment", step).clamp(1, STEP_MAX);
     // A server ignores an offset greater than the increment.
     let offset = Some(set("auto_increment_offset", offset)).filter(|o| *o <= step);
     let offset = offset.unwrap_or(0) % step;
     // A range of this length contains exactly `count` ids with the right offset.
-    let range = s.client.ids.generate(table, count * step);
-    let range = s.cancellable(range).await??;
+    let range = session.client.ids.generate(table, count * step);
+    let range = session.cancellable(range).await??;
     let skipped = (offset + step - range.start % step) % step;
     Ok((range.start.saturating_add(skipped)..range.end).step_by(step as usize))
 }
@@ -43,11 +43,11 @@ pub(crate) async fn allocate_ids(
 /// them, and every statement of another session that was given one has ended, so a search of the shards finds
 /// its row.
 pub(crate) async fn reserve_explicit_ids(
-    s: &mut Session,
+    session: &mut Session,
     table: &Table,
     ids: &[u64],
 ) -> Result<(), ExecError> {
-    let shared = &s.worker.shared;
+    let shared = &session.worker.shared;
     let fence = async || {
         let shards = table.sharding().map_or(&[][..], |rule| rule.shards());
         let fenced =
@@ -55,8 +55,8 @@ pub(crate) async fn reserve_explicit_ids(
         let unfenced = |why| format!("a proxy that has left may still be inserting it: {why}");
         fenced.await.map_err(unfenced)
     };
-    let reserved = s.client.ids.reserve(table.id, ids, fence);
-    let reserved = s.cancellable(reserved).await?;
+    let reserved = session.client.ids.reserve(table.id, ids, fence);
+    let reserved = session.cancellable(reserved).await?;
     reserved.map_err(|why| {
         let table = table.name.to_string();
         InsertError::IdUnconfirmed { table, why }.into()

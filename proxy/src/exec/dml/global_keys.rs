@@ -59,7 +59,7 @@ impl KeyContext<'_> {
 /// Deletes the entries of the values that the rows `old` had and the rows `new` do not have. A statement must
 /// release all its values before it claims any, because one row may take over another's.
 pub(super) async fn release(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     old: &[KeyedRow],
     new: &[KeyedRow],
@@ -67,7 +67,7 @@ pub(super) async fn release(
     for key in cx.keys.global() {
         let removed = cx.only_in(key, old, new);
         entries::delete(
-            s,
+            session,
             cx,
             key,
             &Vec::from_iter(removed.iter().map(|c| &c.value)),
@@ -80,28 +80,28 @@ pub(super) async fn release(
 /// Claims the values that the rows `new` have and the rows `old` did not have. The new rows must have been
 /// written. Fails with error 1062 if another shard has one of the values.
 pub(super) async fn claim(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     old: &[KeyedRow],
     new: &[KeyedRow],
 ) -> Result<(), ExecError> {
-    reserve_ids(s, cx, old, new).await?;
+    reserve_ids(session, cx, old, new).await?;
     for key in cx.keys.global() {
-        claim_values(s, cx, key, &cx.only_in(key, new, old)).await?;
+        claim_values(session, cx, key, &cx.only_in(key, new, old)).await?;
     }
     Ok(())
 }
 
 async fn claim_values(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     key: &TrackedKey,
     added: &[Candidate<'_>],
 ) -> Result<(), ExecError> {
     for chunk in added.chunks(VALUES_MAX) {
-        let found = owners::find(s, cx, key, chunk, SearchLock::OtherShards).await?;
+        let found = owners::find(session, cx, key, chunk, SearchLock::OtherShards).await?;
         if let Some(first) = found.owners.iter().map(|(n, _)| *n).min() {
-            let is_mariadb = s.worker.flavor.get().mariadb;
+            let is_mariadb = session.worker.flavor.get().mariadb;
             let error = cx
                 .keys
                 .duplicate_error(key, &chunk[first].value, is_mariadb);
@@ -114,7 +114,7 @@ async fn claim_values(
 
 /// Makes sure that no proxy generates the explicit ids that `new` adds, or is about to insert them.
 async fn reserve_ids(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     old: &[KeyedRow],
     new: &[KeyedRow],
@@ -135,5 +135,5 @@ async fn reserve_ids(
     if added.is_empty() {
         return Ok(());
     }
-    reserve_explicit_ids(s, &cx.keys.table, &added).await
+    reserve_explicit_ids(session, &cx.keys.table, &added).await
 }

@@ -37,7 +37,7 @@ struct ReturnedRows {
 
 /// Sends the rows that the parts of `write` returned to the client.
 pub(crate) fn respond(
-    s: &mut Session,
+    session: &mut Session,
     write: &Write,
     result: WriteResult,
     returning: Returning<'_>,
@@ -54,15 +54,15 @@ pub(crate) fn respond(
         let what = e.to_string();
         AvailabilityError::ProtocolViolation { shard, what }
     })?;
-    let writer = SinkWriter::new(s, run);
-    writer.begin(&mut s.io, &returned.columns);
+    let writer = SinkWriter::new(session, run);
+    writer.begin(&mut session.io, &returned.columns);
     for row in &returned.rows {
-        writer.push(&mut s.io, Row::new(&returned.columns, row));
+        writer.push(&mut session.io, Row::new(&returned.columns, row));
     }
     let warning_count = counted
         .iter()
         .fold(0u16, |n, a| n.saturating_add(a.warnings));
-    writer.end(s, warning_count);
+    writer.end(session, warning_count);
     Ok(Outcome {
         path: Path::MultiShard,
         row_count: Some(-1),

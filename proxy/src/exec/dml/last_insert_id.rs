@@ -19,7 +19,7 @@ const IDS_MAX: usize = 1_000;
 /// Returns the first of the ascending `generated` ids that a stored row has. `ok` and `warnings` are the
 /// statement's. If the lookup fails, returns the first id with a warning, since the rows are already written.
 pub(crate) async fn first_inserted(
-    s: &mut Session,
+    session: &mut Session,
     table: &Table,
     shards: &[ShardId],
     generated: impl Iterator<Item = u64> + Clone,
@@ -28,11 +28,11 @@ pub(crate) async fn first_inserted(
     let first = generated.clone().next();
     let all_new = format!("Records: {}  Duplicates: 0 ", ok.affected_rows);
     // With `CLIENT_FOUND_ROWS` an unchanged row counts like a new one.
-    let are_all_new = !s.client.class.found_rows && ok.info.starts_with(all_new.as_bytes());
+    let are_all_new = !session.client.class.found_rows && ok.info.starts_with(all_new.as_bytes());
     if ok.affected_rows == 0 || are_all_new {
         return first.filter(|_| ok.affected_rows > 0);
     }
-    look_up(s, table, shards, generated).await.unwrap_or_else(|_| {
+    look_up(session, table, shards, generated).await.unwrap_or_else(|_| {
         let text = "LAST_INSERT_ID() may be the id of a row that was not inserted: the table could not be \
             read";
         warnings.add_warning(text.to_string());
@@ -50,7 +50,7 @@ pub(crate) fn is_id_known(run: Run<'_>, generates_ids: bool) -> bool {
 }
 
 async fn look_up(
-    s: &mut Session,
+    session: &mut Session,
     table: &Table,
     shards: &[ShardId],
     generated: impl Iterator<Item = u64>,
@@ -59,16 +59,16 @@ async fn look_up(
         return Ok(None);
     };
     let mut settings = Settings::default();
-    settings.set(isolation_variable(s), "'READ-UNCOMMITTED'");
+    settings.set(isolation_variable(session), "'READ-UNCOMMITTED'");
     // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
     settings.set("lock_wait_timeout", "1");
-    let settings = &s.worker.intern(settings);
+    let settings = &session.worker.intern(settings);
     let (locked, unlocked): (Vec<ShardId>, Vec<ShardId>) = shards
         .iter()
         .copied()
-        .partition(|shard| s.branches.locked().any(|locked| locked == *shard));
-    let worker = &s.worker;
-    let class = s.client.class;
+        .partition(|shard| session.branches.locked().any(|locked| locked == *shard));
+    let worker = &session.worker;
+    let class = session.client.class;
     let mut generated = generated.peekable();
     while generated.peek().is_some() {
         let ids = &Vec::from_iter(generated.by_ref().take(IDS_MAX));
@@ -82,7 +82,13 @@ async fn look_up(
             conn.smallest_stored(&table.name, &id.column, ids).await
         });
         let mut found = join_all(reading).await;
-        found.extend(s.branches.run_on_each(&locked, read).await.into_values());
+        found.extend(
+            session
+                .branches
+                .run_on_each(&locked, read)
+                .await
+                .into_values(),
+        );
         let found = found.into_iter().collect::<Result<Vec<_>, _>>()?;
         if let Some(first) = found.into_iter().flatten().min() {
             return Ok(Some(first));

@@ -44,33 +44,37 @@ const SAVEPOINT: &str = "__shardwright_stage";
 
 impl Execute for StageRoute {
     /// Runs a staged write and sends its response.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
-        leased::check_local_file(s, run)?;
-        let mut response =
-            run_atomically(s, SAVEPOINT, async |s| run_once(s, self, run).await).await;
+    async fn execute(&self, session: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+        leased::check_local_file(session, run)?;
+        let mut response = run_atomically(session, SAVEPOINT, async |session| {
+            run_once(session, self, run).await
+        })
+        .await;
         if self.staged.ignores && response.as_ref().is_err_and(error_mapping::is_duplicate) {
             // A row that was not copied conflicts with a change that IGNORE would skip. Retry with all rows.
             let whole = self.with_whole_targets();
-            let again = run_atomically(s, SAVEPOINT, async |s| run_once(s, &whole, run).await);
+            let again = run_atomically(session, SAVEPOINT, async |session| {
+                run_once(session, &whole, run).await
+            });
             response = Box::pin(again).await;
         }
         let response =
             response.map_err(|error| error_mapping::refuse_if_ignored(&self.staged, error))?;
-        respond(s, self, response, run).await
+        respond(session, self, response, run).await
     }
 }
 
 /// Sends the response to a write that has been applied.
 async fn respond(
-    s: &mut Session,
+    session: &mut Session,
     route: &StageRoute,
     response: WriteResponse,
     run: Run<'_>,
 ) -> Attempt {
     if let Some((mut gather, request)) = response.returning {
-        s.client.info.set_written(true);
-        let result = run_request(s, &mut gather, (&request, response.ok.warnings), run).await;
-        s.client.info.set_written(false);
+        session.client.info.set_written(true);
+        let result = run_request(session, &mut gather, (&request, response.ok.warnings), run).await;
+        session.client.info.set_written(false);
         let mut outcome = result.map_err(error_after_apply)?;
         if response.ok.warnings > 0 {
             outcome.conditions = response.diagnostics.into();
@@ -78,7 +82,7 @@ async fn respond(
         outcome.insert_id = response.insert_id.or(outcome.insert_id);
         outcome.bytes += response.bytes;
         outcome.shards = route.gather.shards();
-        gather.close(&s.worker).await;
+        gather.close(&session.worker).await;
         return Ok(outcome);
     }
     Ok(Outcome {
@@ -87,7 +91,7 @@ async fn respond(
         conditions: response.diagnostics.into(),
         bytes: response.bytes,
         shards: route.gather.shards(),
-        ..s.ok_with(response.ok, run.more)
+        ..session.ok_with(response.ok, run.more)
     })
 }
 
@@ -104,18 +108,25 @@ fn error_after_apply(error: ExecError) -> ExecError {
 
 /// Stages and applies the statement once.
 async fn run_once(
-    s: &mut Session,
+    session: &mut Session,
     route: &StageRoute,
     run: Run<'_>,
 ) -> Result<WriteResponse, ExecError> {
-    check_read_only(s, route).await?;
-    let mut gather = GatherConn::open(s, route.gather.gather_shard, run.plan.flags).await?;
-    let gathered = row_copy::copy(s, &mut gather, &route.gather, Some(&route.staged), run).await?;
-    let changing = prepare_targets(s, &mut gather, route, gathered.targets).await?;
+    check_read_only(session, route).await?;
+    let mut gather = GatherConn::open(session, route.gather.gather_shard, run.plan.flags).await?;
+    let gathered = row_copy::copy(
+        session,
+        &mut gather,
+        &route.gather,
+        Some(&route.staged),
+        run,
+    )
+    .await?;
+    let changing = prepare_targets(session, &mut gather, route, gathered.targets).await?;
     let result = if run.plan.flags.loads {
-        load_data(s, &mut gather, run).await
+        load_data(session, &mut gather, run).await
     } else {
-        run_statement(s, &mut gather, run).await
+        run_statement(session, &mut gather, run).await
     };
     let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(&route.staged, result)?;
     if route.staged.upsert.is_some() {
@@ -136,13 +147,13 @@ async fn run_once(
         bytes: gathered.bytes,
         returning: None,
     };
-    let settings = copy_settings(&s.worker);
+    let settings = copy_settings(&session.worker);
     gather.conn()?.plan_session(&settings, None);
     for staging in &changing {
         match &route.staged.effect {
             StagedEffect::Changed => {
                 let written =
-                    update_delete::write(s, &mut gather, staging, &route.staged, run).await;
+                    update_delete::write(session, &mut gather, staging, &route.staged, run).await;
                 // Changes that cannot be rolled back are not retried.
                 let cascaded = written.map_err(|error| {
                     if changing.iter().all(|c| c.target.is_transactional) {
@@ -154,14 +165,14 @@ async fn run_once(
                 response.ok.affected_rows = response.ok.affected_rows.saturating_sub(cascaded);
             }
             StagedEffect::Added(added) => {
-                insert::write(s, &mut gather, staging, added, run, &mut response).await?;
+                insert::write(session, &mut gather, staging, added, run, &mut response).await?;
             }
         }
     }
     if route.staged.effect == StagedEffect::Changed {
         for staging in &changing {
             Box::pin(key_changes::apply(
-                s,
+                session,
                 &mut gather,
                 staging,
                 &route.staged,
@@ -170,12 +181,12 @@ async fn run_once(
             .await?;
         }
     }
-    finish_returning(s, gather, route, &changing, run, response).await
+    finish_returning(session, gather, route, &changing, run, response).await
 }
 
 /// Keeps the temporary tables if RETURNING needs their rows, and drops them otherwise.
 async fn finish_returning(
-    s: &mut Session,
+    session: &mut Session,
     mut gather: GatherConn,
     route: &StageRoute,
     changing: &[StagingTable],
@@ -188,36 +199,39 @@ async fn finish_returning(
             for sql in changing.iter().flat_map(StagingTable::retain_deleted_rows) {
                 gather.conn()?.run(&sql).await?;
             }
-            let same = request::build(s, &mut gather, run).await?;
-            Some(returning::of_delete(s, same, run, &mut response.ok)?)
+            let same = request::build(session, &mut gather, run).await?;
+            Some(returning::of_delete(session, same, run, &mut response.ok)?)
         }
         _ => None,
     };
     match returned {
         Some(request) => response.returning = Some((gather, request)),
-        None => gather.close(&s.worker).await,
+        None => gather.close(&session.worker).await,
     }
     Ok(response)
 }
 
 /// Fails in a READ ONLY transaction. A server refuses the write even if no row would change, but allows it on
 /// temporary tables.
-async fn check_read_only(s: &mut Session, route: &StageRoute) -> Result<(), ExecError> {
-    let of_session = s.client.settings.all.get("tx_read_only");
-    let of_session = of_session.or_else(|| s.client.settings.all.get("transaction_read_only"));
-    let open = s
+async fn check_read_only(session: &mut Session, route: &StageRoute) -> Result<(), ExecError> {
+    let of_session = session.client.settings.all.get("tx_read_only");
+    let of_session =
+        of_session.or_else(|| session.client.settings.all.get("transaction_read_only"));
+    let open = session
         .branches
         .transaction
         .open()
         .and_then(|o| o.begin.read_only);
-    let next = s.branches.next.as_ref().and_then(|n| n.read_only);
+    let next = session.branches.next.as_ref().and_then(|n| n.read_only);
     if !open.or(next).unwrap_or(of_session.is_some_and(is_on)) {
         return Ok(());
     }
     for table in &route.staged.targets {
         let shard = shard_with(table, route.gather.gather_shard);
         let name = table.name.quoted();
-        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false);
+        let acquired = session
+            .branches
+            .acquire(&session.worker, &session.client, shard, false);
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;
     }
@@ -235,13 +249,13 @@ fn shard_with(table: &Table, any: ShardId) -> ShardId {
 
 /// Adds empty temporary tables to `targets` for the tables that are only written, and prepares them all.
 async fn prepare_targets(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &StageRoute,
     mut targets: Vec<(TableName, StagingDefinition)>,
 ) -> Result<Vec<StagingTable>, ExecError> {
     let staged = &route.staged;
-    run_steps(s, gather.thread(), async |mut sources| {
+    run_steps(session, gather.thread(), async |mut sources| {
         for table in &staged.targets {
             let name = &table.name;
             if targets.iter().any(|(n, _)| n == name) {
@@ -279,24 +293,28 @@ async fn prepare_targets(
 
 /// Runs LOAD DATA LOCAL: relays the client's file to the gather shard.
 async fn load_data(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
     let (pool, _) = gather.pool_and_login()?;
     let conn = gather.conn()?;
-    conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
+    conn.plan_session(
+        &session.client.settings.all,
+        session.client.database.on_servers(),
+    );
     run.request()
         .queue(conn)
         .await?
         .map_err(ExecError::Server)?;
-    let max = s.worker.shared.pool.load_bytes_max.get();
+    let max = session.worker.shared.pool.load_bytes_max.get();
     let options = RelayOptions {
         part: Part::File,
         file_bytes_max: max,
         ..Default::default()
     };
-    let end = leased::relay_aside(&mut s.io, conn, &s.client.info, options, &pool).await?;
+    let end =
+        leased::relay_aside(&mut session.io, conn, &session.client.info, options, &pool).await?;
     if end.file_bytes > max {
         return Err(WriteError::LoadLimit { max }.into());
     }
@@ -308,17 +326,17 @@ async fn load_data(
 
 /// Runs the client's statement on the temporary tables.
 async fn run_statement(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    let request = request::build(s, gather, run).await?;
+    let request = request::build(session, gather, run).await?;
     let (_, login) = gather.pool_and_login()?;
-    let conn = gather.conn_for(&s.client)?;
+    let conn = gather.conn_for(&session.client)?;
     if run.plan.flags.last_insert_id {
-        conn.plan_last_insert_id(s.client.last.insert_id);
+        conn.plan_last_insert_id(session.client.last.insert_id);
     }
-    let queued = s.cancellable(request.queue(conn)).await?;
+    let queued = session.cancellable(request.queue(conn)).await?;
     queued?.map_err(ExecError::Server)?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
     conn.flush().await?;
@@ -331,7 +349,9 @@ async fn run_statement(
         }
         Ok::<_, ShardError>(count)
     };
-    let affected_rows = ending.wait(&s.io, &s.client.info, reading).await?;
+    let affected_rows = ending
+        .wait(&session.io, &session.client.info, reading)
+        .await?;
     let ok = match rows.end() {
         Some(StreamEnd::Ok(ok)) => ok.clone(),
         _ => OkPacket {

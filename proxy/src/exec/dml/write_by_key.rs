@@ -30,8 +30,9 @@ const SAVEPOINT: &str = "__shardwright_by_key";
 const ROWS_MAX: u64 = 100_000;
 
 impl Execute for WriteByKeyRoute {
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        if s.client
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        if session
+            .client
             .settings
             .all
             .get("sql_safe_updates")
@@ -45,57 +46,61 @@ impl Execute for WriteByKeyRoute {
         let table = &self.target.keys.table.name;
         let mut write_set = run.plan.changes.clone();
         write_set.tables = [table.clone()].into();
-        s.client.statement.write_set.replace(write_set);
+        session.client.statement.write_set.replace(write_set);
         // An undo log cannot be created once the input holds locks.
-        s.cancellable(
-            s.branches
-                .create_undo_logs(&s.worker, &s.client, &self.target_shards),
-        )
-        .await?;
+        session
+            .cancellable(session.branches.create_undo_logs(
+                &session.worker,
+                &session.client,
+                &self.target_shards,
+            ))
+            .await?;
         if !run.plan.flags.needs_text_protocol {
-            validate::check(s, &self.shards[..1], 0, run).await?;
-            s.branches.release_idle();
+            validate::check(session, &self.shards[..1], 0, run).await?;
+            session.branches.release_idle();
         }
         // Each input watches for key moves itself, and locked rows cannot move.
-        let move_watch = s.client.statement.move_watch.take();
-        let next = s.branches.next.clone();
+        let move_watch = session.client.statement.move_watch.take();
+        let next = session.branches.next.clone();
         let mut inputs = Inputs::new(run, tree.run_query);
-        let written = run_atomically(s, SAVEPOINT, async |s| {
-            match lock_rows(s, self, &mut inputs, tree).await {
-                Ok(rows) => write_rows(s, self, &rows, run).await.map(Ok),
+        let written = run_atomically(session, SAVEPOINT, async |session| {
+            match lock_rows(session, self, &mut inputs, tree).await {
+                Ok(rows) => write_rows(session, self, &rows, run).await.map(Ok),
                 Err(NoResult::Failed(error)) => Err(error),
                 // The error of one shard has hidden that another rolled back.
-                Err(_) if !s.branches.in_transaction() => Err(TransactionError::Deadlock.into()),
+                Err(_) if !session.branches.in_transaction() => {
+                    Err(TransactionError::Deadlock.into())
+                }
                 Err(declined) => Ok(Err(declined)),
             }
         });
         let result = written.await?.inspect_err(|_| {
-            s.branches.next = next;
-            s.client.statement.move_watch = move_watch;
+            session.branches.next = next;
+            session.client.statement.move_watch = move_watch;
         })?;
-        let outcome = respond(s, Default::default(), result, run.more);
+        let outcome = respond(session, Default::default(), result, run.more);
         Ok(inputs.finish(outcome))
     }
 }
 
 /// Runs the input, and returns the keys of each row once, in the statement's order.
 async fn lock_rows(
-    s: &mut Session,
+    session: &mut Session,
     route: &WriteByKeyRoute,
     inputs: &mut Inputs<'_>,
     tree: Tree<'_>,
 ) -> Result<Vec<RowValues>, NoResult> {
     let joined = match &route.join {
-        Some(join) => inputs.collect_child(s, join, tree).await,
+        Some(join) => inputs.collect_child(session, join, tree).await,
         None => Err(NoResult::Declined("there is no lookup join")),
     };
     let found: InputRows = match (joined, &route.query) {
-        (Err(NoResult::Declined(_)), Some(query)) if s.branches.in_transaction() => {
-            inputs.collect(s, "input", query).await?
+        (Err(NoResult::Declined(_)), Some(query)) if session.branches.in_transaction() => {
+            inputs.collect(session, "input", query).await?
         }
         (joined, _) => joined?,
     };
-    if found.len() as u64 > ROWS_MAX.min(s.worker.shared.pool.gather_rows_max.get()) {
+    if found.len() as u64 > ROWS_MAX.min(session.worker.shared.pool.gather_rows_max.get()) {
         return Err(TOO_MANY_ROWS);
     }
     let mut rows = Vec::new();
@@ -113,7 +118,7 @@ async fn lock_rows(
 
 /// Writes the rows in batches, each on all its shards in parallel.
 async fn write_rows(
-    s: &mut Session,
+    session: &mut Session,
     route: &WriteByKeyRoute,
     rows: &[RowValues],
     run: Run<'_>,
@@ -133,13 +138,13 @@ async fn write_rows(
         if rows.is_empty() || table.sharding().is_none() {
             positions.insert(route.target_shards[0], batch.clone().collect());
         } else {
-            located = cx.locate(s, &rows[batch.clone()]).await?;
+            located = cx.locate(session, &rows[batch.clone()]).await?;
             for (row, position) in located.iter().zip(batch.clone()) {
                 positions.entry(row.shard).or_default().push(position);
             }
         }
-        let write = batch_write(s, route, rows, positions, run);
-        let done = execute_step(s, write).await?;
+        let write = batch_write(session, route, rows, positions, run);
+        let done = execute_step(session, write).await?;
         let found = if target.deletes {
             done.ok.affected_rows
         } else {
@@ -148,7 +153,7 @@ async fn write_rows(
         target
             .cascaded
             .missing_rows(table, batch.len() as u64, found)?;
-        update_entries(s, cx, &located, target.deletes).await?;
+        update_entries(session, cx, &located, target.deletes).await?;
         total.ok.affected_rows += done.ok.affected_rows;
         total.ok.warnings = total.ok.warnings.saturating_add(done.ok.warnings);
         total.ok.info = add_info(&total.ok.info, &done.ok.info);
@@ -167,7 +172,7 @@ async fn write_rows(
 
 /// Gives each shard only the keys at its `positions`: it would lock gaps for the others.
 fn batch_write(
-    s: &Session,
+    session: &Session,
     route: &WriteByKeyRoute,
     rows: &[RowValues],
     positions: BTreeMap<ShardId, Vec<usize>>,
@@ -176,9 +181,9 @@ fn batch_write(
     let request = |own: &[usize]| {
         let mut sql = route.statement(own.iter().map(|n| &rows[*n]));
         if run.plan.flags.uses_session_values()
-            && let Ok(lexed) = s.lex(&sql.text)
+            && let Ok(lexed) = session.lex(&sql.text)
         {
-            sql.text = session_functions::replace(s, &sql.text, &lexed.tokens);
+            sql.text = session_functions::replace(session, &sql.text, &lexed.tokens);
         }
         let Some(bound) = run.bound.filter(|_| !sql.params.is_empty()) else {
             return Request::Query(sql.text.into());
@@ -186,7 +191,7 @@ fn batch_write(
         // Only cached statements are prepared in parallel.
         let key = match positions.len() {
             1 => ONCE,
-            _ => statement_key(s, &sql.text, s.client.database.on_servers()),
+            _ => statement_key(session, &sql.text, session.client.database.on_servers()),
         };
         let params = Vec::from_iter(sql.params.into_iter().map(Param::Client));
         bound.request_of(sql.text.into(), key, &params)

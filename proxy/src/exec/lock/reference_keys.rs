@@ -31,26 +31,26 @@ enum RowKeys {
 type KeysByTable = BTreeMap<(ShardId, usize), RowKeys>;
 
 impl Execute for KeyLockRoute {
-    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+    async fn execute(&self, session: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
         let first = run.catalog.named_lock_shard();
         let first = first.ok_or_else(router::plan::no_shards)?;
-        let keeps_locks = s.branches.in_transaction() || !s.client.settings.autocommit;
+        let keeps_locks = session.branches.in_transaction() || !session.client.settings.autocommit;
         let mut locked = KeysByTable::new();
         // A separate connection would block on the session's own table locks.
-        if keeps_locks && self.shards[..] != [first] && s.branches.locked().next().is_none() {
-            let mut expected = expected_rows(s, self, run).await?;
+        if keeps_locks && self.shards[..] != [first] && session.branches.locked().next().is_none() {
+            let mut expected = expected_rows(session, self, run).await?;
             expected.retain(|_, rows| matches!(rows, RowKeys::Listed(_)));
             let (references, own) = expected
                 .into_iter()
                 .partition(|((_, n), _)| self.tables[*n].is_reference);
-            lock(s, self, &own).await?;
+            lock(session, self, &own).await?;
             locked = replicate_keys(&references, [first].into_iter());
-            lock(s, self, &locked).await?;
+            lock(session, self, &locked).await?;
         }
-        let before_end = async |s: &mut Session| {
+        let before_end = async |session: &mut Session| {
             // Release idle connections before waiting for others.
-            s.branches.release_idle();
-            let used = used_rows(s, self, run).await?;
+            session.branches.release_idle();
+            let used = used_rows(session, self, run).await?;
             let mut missing = replicate_keys(&used, run.catalog.shards.keys().copied());
             for (slot, held) in used.iter().chain(&locked) {
                 if let (Some(RowKeys::Listed(keys)), RowKeys::Listed(held)) =
@@ -62,9 +62,9 @@ impl Execute for KeyLockRoute {
             if let [only] = self.shards[..] {
                 missing.retain(|(shard, _), _| *shard != only);
             }
-            lock(s, self, &missing).await
+            lock(session, self, &missing).await
         };
-        Ok(scatter::run_with(s, &self.shards, run, before_end).await?)
+        Ok(scatter::run_with(session, &self.shards, run, before_end).await?)
     }
 }
 
@@ -86,13 +86,13 @@ fn replicate_keys(rows: &KeysByTable, shards: impl Iterator<Item = ShardId>) -> 
 /// Predicts the rows with a read outside the session's transaction, whose snapshot it would otherwise
 /// establish. Predicts nothing after a failure.
 async fn expected_rows(
-    s: &mut Session,
+    session: &mut Session,
     route: &KeyLockRoute,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
-    let isolation = isolation_variable(s);
-    let time = time_of(s, run);
-    run_steps(s, None, async |sources| {
+    let isolation = isolation_variable(session);
+    let time = time_of(session, run);
+    run_steps(session, None, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);
         if !sources.try_acquire(&route.shards).await {
             return Ok(KeysByTable::new());
@@ -107,12 +107,12 @@ async fn expected_rows(
 
 /// Returns the reference rows that satisfy the conditions. The result's rows are locked, and so included.
 async fn used_rows(
-    s: &mut Session,
+    session: &mut Session,
     route: &KeyLockRoute,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
-    let time = time_of(s, run);
-    run_steps(s, None, async |sources| {
+    let time = time_of(session, run);
+    run_steps(session, None, async |sources| {
         let mut sources = sources.for_client_text();
         let mut found = read_keys(&mut sources, route, &route.used(), time, run).await?;
         found.retain(|(_, n), _| route.tables[*n].is_reference);
@@ -121,8 +121,8 @@ async fn used_rows(
     .await
 }
 
-fn time_of(s: &Session, run: Run<'_>) -> Option<String> {
-    cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock)
+fn time_of(session: &Session, run: Run<'_>) -> Option<String> {
+    cross_shard_write::common_time(session).filter(|_| run.plan.flags.clock)
 }
 
 /// Runs one of the route's key queries on its shards and collects the keys.
@@ -164,8 +164,12 @@ async fn read_keys(
 
 /// Locks the rows one shard at a time, starting with the first shard. Locks the whole table where the keys
 /// are not listed.
-async fn lock(s: &mut Session, route: &KeyLockRoute, rows: &KeysByTable) -> Result<(), ExecError> {
-    run_steps(s, None, async |mut sources| {
+async fn lock(
+    session: &mut Session,
+    route: &KeyLockRoute,
+    rows: &KeysByTable,
+) -> Result<(), ExecError> {
+    run_steps(session, None, async |mut sources| {
         // Apply the session's own lock wait timeouts.
         sources.use_session_settings(true);
         for ((shard, n), rows) in rows {

@@ -16,15 +16,18 @@ use catalog::ShardId;
 use errors::TransactionError;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
-pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
     let (first, others) = shards.split_first().ok_or_else(router::plan::no_shards)?;
-    leased::acquire_all(s, shards, run.plan.flags).await?;
-    scatter::run_with(s, &[*first], run, async |s| lock(s, others, run).await).await
+    leased::acquire_all(session, shards, run.plan.flags).await?;
+    scatter::run_with(session, &[*first], run, async |session| {
+        lock(session, others, run).await
+    })
+    .await
 }
 
-async fn lock(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
-    scatter::send(s, shards, run).await?;
-    let watch = s.watch_lock_waits();
+async fn lock(session: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
+    scatter::send(session, shards, run).await?;
+    let watch = session.watch_lock_waits();
     let mut failed = None;
     let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
     for &shard in shards {
@@ -33,20 +36,20 @@ async fn lock(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), E
             deadlock: deadlock.clone(),
             ..Default::default()
         };
-        let end = leased::relay_on(s, shard, options).await?;
+        let end = leased::relay_on(session, shard, options).await?;
         match end.err {
             // Another error must not hide that the transaction was rolled back.
             Some(err) if failed.is_none() || err.code == DEADLOCK => failed = Some(err),
             Some(_) => {}
-            None => s.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0,
+            None => session.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0,
         }
     }
     let was_victim = lock_waits::was_victim(watch).await;
     let Some(err) = failed else { return Ok(()) };
     if was_victim {
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
     }
-    s.check_after_error(shards).await;
+    session.check_after_error(shards).await;
     Err(ExecError::Server(err))
 }

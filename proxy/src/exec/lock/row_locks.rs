@@ -12,12 +12,12 @@ use wire::resultset::RowFormat;
 /// Runs a locking read whose leading columns are the sharding key, and returns the key of each row. A key
 /// that is not known exactly is empty.
 pub(crate) async fn lock(
-    s: &mut Session,
+    session: &mut Session,
     table: &Table,
     shard: ShardId,
     (locking, writes): (&[u8], bool),
 ) -> Result<Vec<Vec<KeyValue>>, ExecError> {
-    let done = run_steps(s, None, async |sources| {
+    let done = run_steps(session, None, async |sources| {
         let text_keys = &sources.worker.text_keys;
         let mut sources = sources.for_client_text();
         if writes {
@@ -44,7 +44,7 @@ pub(crate) async fn lock(
     })
     .await;
     if matches!(done, Err(ExecError::Server(_) | ExecError::Error(_))) {
-        s.check_after_error(&[shard]).await;
+        session.check_after_error(&[shard]).await;
     }
     done
 }

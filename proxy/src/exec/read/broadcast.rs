@@ -20,19 +20,20 @@ use std::cell::RefCell;
 
 impl Execute for BroadcastRoute {
     /// Copies the small tables to the shards, and runs the statement there.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        let mut source = GatherConn::open(s, self.gather.gather_shard, run.plan.flags).await?;
-        let gathered = gather::copy_rows(s, &mut source, &self.gather, run).await;
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let mut source =
+            GatherConn::open(session, self.gather.gather_shard, run.plan.flags).await?;
+        let gathered = gather::copy_rows(session, &mut source, &self.gather, run).await;
         let bytes = gathered.map_err(|e| NoResult::from(e).unless_too_large())?;
         let mut created = Vec::new();
         let attempt = async {
-            create_tables(s, &source, self, &mut created).await?;
-            copy_tables(s, &mut source, self).await?;
+            create_tables(session, &source, self, &mut created).await?;
+            copy_tables(session, &mut source, self).await?;
             // The alternatives share the copied tables, which another round of routing would copy again.
             let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
             for child in &self.children {
                 let gathered = Some(&mut source);
-                attempt = (tree.run_operator)(s, child, run, Tree { gathered, ..tree }).await;
+                attempt = (tree.run_operator)(session, child, run, Tree { gathered, ..tree }).await;
                 if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
                     break;
                 }
@@ -41,11 +42,11 @@ impl Execute for BroadcastRoute {
         };
         let attempt = attempt.await;
         if !matches!(attempt, Err(NoResult::Failed(ExecError::Gone))) {
-            drop_tables(s, &created).await;
+            drop_tables(session, &created).await;
         }
-        s.branches.discard_broadcast();
+        session.branches.discard_broadcast();
         if !matches!(attempt, Err(NoResult::Failed(_))) {
-            source.close(&s.worker).await;
+            source.close(&session.worker).await;
         }
         let outcome = attempt?;
         let mut shards: Vec<ShardId> = self.gather.shards();
@@ -62,21 +63,21 @@ impl Execute for BroadcastRoute {
 
 /// Creates the temporary tables on every shard, and records each in `created`.
 async fn create_tables(
-    s: &mut Session,
+    session: &mut Session,
     source: &GatherConn,
     route: &BroadcastRoute,
     created: &mut Vec<(ShardId, String)>,
 ) -> Result<(), NoResult> {
     const REFUSED: NoResult = NoResult::Declined("a shard does not allow temporary tables");
-    Sources::new(&s.worker, &s.client, &mut s.branches)
+    Sources::new(&session.worker, &session.client, &mut session.branches)
         .acquire(&route.shards)
         .await?;
     for &shard in &route.shards {
-        s.branches.held(shard)?.pins.broadcast = true;
+        session.branches.held(shard)?.pins.broadcast = true;
     }
-    let worker = &s.worker;
+    let worker = &session.worker;
     let created = &RefCell::new(created);
-    let pinned = s.branches.iter_mut().filter(|b| b.pins.broadcast);
+    let pinned = session.branches.iter_mut().filter(|b| b.pins.broadcast);
     let creating = pinned.map(|branch| async move {
         let shard = branch.shard;
         let conn = branch.conn()?;
@@ -101,11 +102,11 @@ async fn create_tables(
 }
 
 async fn copy_tables(
-    s: &mut Session,
+    session: &mut Session,
     source: &mut GatherConn,
     route: &BroadcastRoute,
 ) -> Result<(), ExecError> {
-    run_steps(s, source.thread(), async |mut targets| {
+    run_steps(session, source.thread(), async |mut targets| {
         let statement = &targets.client.statement;
         for table in route.gather.tables.iter().map(|t| &t.table) {
             let name = &table.name;
@@ -126,8 +127,8 @@ async fn copy_tables(
 }
 
 /// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.
-async fn drop_tables(s: &mut Session, created: &[(ShardId, String)]) {
-    let pinned = s.branches.iter_mut().filter(|b| b.pins.broadcast);
+async fn drop_tables(session: &mut Session, created: &[(ShardId, String)]) {
+    let pinned = session.branches.iter_mut().filter(|b| b.pins.broadcast);
     let dropping = pinned.map(|branch| async move {
         let own = created.iter().filter(|(shard, _)| *shard == branch.shard);
         let names = Vec::from_iter(own.map(|(_, name)| name.clone()));

@@ -46,25 +46,26 @@ const SAVEPOINT: &str = "__shardwright_gather";
 
 impl Execute for GatherRoute {
     /// Gathers the rows, runs the statement on the temporary tables and relays its result.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+    async fn execute(&self, session: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
         if run.plan.flags.named_locks {
-            return Ok(Box::pin(pinned_connection::with_named_locks(s, self, run)).await?);
+            return Ok(Box::pin(pinned_connection::with_named_locks(session, self, run)).await?);
         }
-        let mut gather = GatherConn::open(s, self.gather_shard, run.plan.flags).await?;
-        let mut work = async |s: &mut Session| copy_rows(s, &mut gather, self, run).await;
+        let mut gather = GatherConn::open(session, self.gather_shard, run.plan.flags).await?;
+        let mut work =
+            async |session: &mut Session| copy_rows(session, &mut gather, self, run).await;
         let bytes = if run.plan.flags.locking || self.locks_rows() {
             // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
-            Box::pin(run_atomically(s, SAVEPOINT, work)).await?
+            Box::pin(run_atomically(session, SAVEPOINT, work)).await?
         } else {
-            work(s).await?
+            work(session).await?
         };
-        let mut outcome = run_statement(s, &mut gather, run).await?;
+        let mut outcome = run_statement(session, &mut gather, run).await?;
         outcome.bytes = bytes;
         outcome.shards = self.shards();
-        gather.close(&s.worker).await;
-        if !s.branches.in_transaction() {
+        gather.close(&session.worker).await;
+        if !session.branches.in_transaction() {
             // SET TRANSACTION applied to this statement only.
-            s.branches.next = None;
+            session.branches.next = None;
         }
         Ok(outcome)
     }
@@ -72,14 +73,14 @@ impl Execute for GatherRoute {
 
 /// Loads the temporary tables and returns the number of bytes copied.
 pub(super) async fn copy_rows(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<usize, ExecError> {
-    let limit = s.client.settings.time_limit();
-    let steps = s.client.statement.steps.clone();
-    let copying = row_copy::copy(s, gather, route, None, run);
+    let limit = session.client.settings.time_limit();
+    let steps = session.client.statement.steps.clone();
+    let copying = row_copy::copy(session, gather, route, None, run);
     Ok(with_time_limit(limit, &steps, copying).await?.bytes)
 }
 

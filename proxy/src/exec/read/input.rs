@@ -194,45 +194,51 @@ impl<'r> Inputs<'r> {
     /// Runs an input. `role` is its name in a profile.
     pub(crate) async fn collect<C: Collection>(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         role: &'static str,
         sql: &FilterText,
     ) -> Result<C, NoResult> {
         let run_query = self.run_query;
-        let execute = async |s: &mut Session, f: &_, run: Run<'_>| run_query(s, f, run).await;
-        let input = async |s: &mut Session, run: Run<'_>| {
-            let done = internal_query::run(s, (&sql.text, &sql.params), run, execute).await;
+        let execute =
+            async |session: &mut Session, f: &_, run: Run<'_>| run_query(session, f, run).await;
+        let input = async |session: &mut Session, run: Run<'_>| {
+            let done = internal_query::run(session, (&sql.text, &sql.params), run, execute).await;
             let outcome = done.ok_or(NoResult::Unsupported("an input cannot be planned"))?;
             outcome.and_then(Outcome::into_result).map_err(input_error)
         };
-        self.collect_from(s, role, &sql.text, input).await
+        self.collect_from(session, role, &sql.text, input).await
     }
 
     /// Runs an input that was bound with its parent.
     pub(crate) async fn collect_child<C: Collection>(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         child: &(impl Execute + Node),
         tree: Tree<'_>,
     ) -> Result<C, NoResult> {
-        let input =
-            async |s: &mut Session, run: Run<'_>| Box::pin(child.execute(s, run, tree)).await;
-        self.collect_from(s, child.properties().name, b"", input)
+        let input = async |session: &mut Session, run: Run<'_>| {
+            Box::pin(child.execute(session, run, tree)).await
+        };
+        self.collect_from(session, child.properties().name, b"", input)
             .await
     }
 
     async fn collect_from<C: Collection>(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         role: &'static str,
         sql: &[u8],
         input: impl AsyncFnOnce(&mut Session, Run<'_>) -> Result<Outcome, NoResult>,
     ) -> Result<C, NoResult> {
-        let bytes_max = BYTES_MAX.min(s.worker.shared.pool.gather_bytes_max.size());
-        let profiled = s.client.statement.profile.enter(role, sql);
-        let sink = Collector::<C>::new(s, self.run.format(), bytes_max.saturating_sub(self.bytes));
-        let outcome = input(s, self.run.with_sink(&sink)).await?;
-        let profile = &s.client.statement.profile;
+        let bytes_max = BYTES_MAX.min(session.worker.shared.pool.gather_bytes_max.size());
+        let profiled = session.client.statement.profile.enter(role, sql);
+        let sink = Collector::<C>::new(
+            session,
+            self.run.format(),
+            bytes_max.saturating_sub(self.bytes),
+        );
+        let outcome = input(session, self.run.with_sink(&sink)).await?;
+        let profile = &session.client.statement.profile;
         profile.leave(profiled, &outcome.shards, outcome.output());
         self.received += outcome.bytes;
         self.shards.extend(outcome.shards);
@@ -266,13 +272,13 @@ pub(in crate::exec) fn input_error(error: ExecError) -> NoResult {
 
 /// Returns values of an input as lookup keys.
 pub(crate) fn key_set(
-    s: &Session,
+    session: &Session,
     kind: JoinKeyType,
     values: Vec<Vec<u8>>,
 ) -> Result<KeySet, NoResult> {
     let kind = match kind {
         // The values are in the character set that the client asked for.
-        JoinKeyType::Text if !s.client.settings.sends_utf8() => JoinKeyType::Ascii,
+        JoinKeyType::Text if !session.client.settings.sends_utf8() => JoinKeyType::Ascii,
         kind => kind,
     };
     KeySet::new(kind, values).ok_or(INEXACT_VALUE)

@@ -21,24 +21,24 @@ const ROOM_BYTES: usize = 32 * KEY_BYTES_MAX;
 /// Plans and runs a query that uses a subset of the client's parameters. The query reads no more than the
 /// client's statement, which has been admitted, and is planned against the same catalog.
 pub(crate) async fn run<T>(
-    s: &mut Session,
+    session: &mut Session,
     sql: (&[u8], &[u16]),
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
-    run_in_format(s, sql, run.format(), run, execute).await
+    run_in_format(session, sql, run.format(), run, execute).await
 }
 
 /// Like [`run`], but can get binary rows for a statement that is not prepared.
 pub(crate) async fn run_in_format<T>(
-    s: &mut Session,
+    session: &mut Session,
     (text, params): (&[u8], &[u16]),
     format: RowFormat,
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
-    let mut lexed = s.lex(text).ok()?;
-    let plan = input_plan(s, text, &mut lexed, run);
+    let mut lexed = session.lex(text).ok()?;
+    let plan = input_plan(session, text, &mut lexed, run);
     let Plan::Query(f) = &plan.plan else {
         return None;
     };
@@ -60,14 +60,19 @@ pub(crate) async fn run_in_format<T>(
         plan: &plan,
         ..run
     };
-    Some(execute(s, f, inner).await)
+    Some(execute(session, f, inner).await)
 }
 
 /// Returns the plan that `parent` has for a query, making it on first use. Plans for which the parent has no
 /// room go to the plan cache, where they can be evicted.
-fn input_plan(s: &Session, text: &[u8], lexed: &mut Lexed, parent: Run<'_>) -> Rc<CachedPlan> {
+fn input_plan(
+    session: &Session,
+    text: &[u8],
+    lexed: &mut Lexed,
+    parent: Run<'_>,
+) -> Rc<CachedPlan> {
     let digest_bytes = lexed.key.len();
-    complete_key(&s.client, lexed);
+    complete_key(&session.client, lexed);
     let mut inputs = parent.plan.inputs.borrow_mut();
     let mut same_key = inputs.iter().filter(|input| *input.key == *lexed.key);
     let fits = |input: &&InputPlan| {
@@ -80,16 +85,28 @@ fn input_plan(s: &Session, text: &[u8], lexed: &mut Lexed, parent: Run<'_>) -> R
     if let Some(input) = same_key.find(fits) {
         return input.plan.clone();
     }
-    let budget = s.worker.input_plan_bytes.clone();
+    let budget = session.worker.input_plan_bytes.clone();
     if inputs.len() == INPUT_PLANS_MAX
         || digest_bytes > KEY_BYTES_MAX
         || budget.available_permits() < ROOM_BYTES
     {
         lexed.key.truncate(digest_bytes);
-        return plan(&s.worker, &s.client, parent.catalog, text, lexed);
+        return plan(
+            &session.worker,
+            &session.client,
+            parent.catalog,
+            text,
+            lexed,
+        );
     }
     let calls = StoredCalls::Unknown;
-    let plan = new_plan(&s.worker, &s.client, parent.catalog, (text, lexed), calls);
+    let plan = new_plan(
+        &session.worker,
+        &session.client,
+        parent.catalog,
+        (text, lexed),
+        calls,
+    );
     let bytes = plan.bytes(lexed.tokens.len()) + lexed.key.len();
     if plan.is_cacheable
         && let Ok(permit) = budget.try_acquire_many_owned(bytes as u32)

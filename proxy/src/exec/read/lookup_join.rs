@@ -27,8 +27,8 @@ const NOT_NULL_FLAG: u16 = 1;
 
 impl Execute for LookupJoinRoute {
     /// Joins the inputs and sends the result.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        let pool = &s.worker.shared.pool;
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let pool = &session.worker.shared.pool;
         let driver_max = pool.gather_keys_max as u64;
         let rows_max = ROWS_MAX.min(pool.gather_rows_max.get());
         let mut driver_rows = self.first_driver_rows(driver_max);
@@ -36,13 +36,13 @@ impl Execute for LookupJoinRoute {
         let mut joined = loop {
             let first = &self.inputs[0];
             let driver: InputRows = inputs
-                .collect(s, first.role.name(), &first.query(&[], driver_rows))
+                .collect(session, first.role.name(), &first.query(&[], driver_rows))
                 .await?;
             let has_all = (driver.len() as u64) < driver_rows;
             if !has_all && self.wanted().is_none_or(|wanted| wanted > driver_max) {
                 return Err(TOO_MANY_ROWS);
             }
-            let joined = join(s, &mut inputs, self, driver, rows_max).await?;
+            let joined = join(session, &mut inputs, self, driver, rows_max).await?;
             if has_all
                 || self
                     .wanted()
@@ -56,13 +56,13 @@ impl Execute for LookupJoinRoute {
             driver_rows = driver_rows.saturating_mul(GROWTH).min(driver_max + 1);
         };
         joined.sort(&self.sort)?;
-        Ok(inputs.finish(send(s, self, &joined, run).await?))
+        Ok(inputs.finish(send(session, self, &joined, run).await?))
     }
 }
 
 /// Joins the driver's rows with all further inputs.
 async fn join(
-    s: &mut Session,
+    session: &mut Session,
     inputs: &mut Inputs<'_>,
     route: &LookupJoinRoute,
     driver: InputRows,
@@ -74,7 +74,7 @@ async fn join(
     let mut joined = JoinedRows::new(driver);
     for (n, input) in route.inputs.iter().enumerate().skip(1) {
         let keys = joined.keys(&input.keys)?;
-        let (rows, matches) = lookup::run(s, inputs, input, &keys, rows_max).await?;
+        let (rows, matches) = lookup::run(session, inputs, input, &keys, rows_max).await?;
         // Rows beyond the page need no further lookups.
         let wanted = route
             .wanted()
@@ -104,7 +104,7 @@ fn result_columns(route: &LookupJoinRoute, joined: &JoinedRows) -> Option<Vec<Re
 }
 
 async fn send(
-    s: &mut Session,
+    session: &mut Session,
     route: &LookupJoinRoute,
     joined: &JoinedRows,
     run: Run<'_>,
@@ -114,8 +114,8 @@ async fn send(
         columns: &columns,
         format: run.format(),
     };
-    let writer = SinkWriter::new(s, run);
-    writer.begin(&mut s.io, &columns);
+    let writer = SinkWriter::new(session, run);
+    writer.begin(&mut session.io, &columns);
     let out = Output::new(&writer, shape, Flushing::WhenFull);
     let limit = Limit::new(route.limit, &out);
     let mut cells = vec![Vec::new(); route.inputs.len()];
@@ -132,12 +132,12 @@ async fn send(
             .map(|at| cells[at.input].get(at.column).copied().flatten());
         encoded.clear();
         shape.put_row(output, &mut encoded);
-        limit.push(&mut s.io, Row::new(&columns, &encoded));
-        writer.flush_if_full(&mut s.io).await?;
+        limit.push(&mut session.io, Row::new(&columns, &encoded));
+        writer.flush_if_full(&mut session.io).await?;
     }
     let rows_sent = Some(writer.rows.get());
     let found_rows = Some(limit.seen.get());
-    writer.end(s, 0);
+    writer.end(session, 0);
     Ok(Outcome {
         row_count: Some(-1),
         found_rows,

@@ -64,27 +64,31 @@ impl ServerConns for Branches {
 
 impl Execute for MergeRoute {
     /// Runs the statement on each shard and merges the results.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
-        let has_long_groups = s.worker.long_groups.borrow().contains(&run.plan.digest.id);
-        if has_long_groups || s.has_short_sort_length() {
+    async fn execute(&self, session: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
+        let has_long_groups = session
+            .worker
+            .long_groups
+            .borrow()
+            .contains(&run.plan.digest.id);
+        if has_long_groups || session.has_short_sort_length() {
             // Strings that are sorted by a prefix only are not merged.
             return Err(NEEDS_SERVER);
         }
-        if self.fold.is_some() && !can_fold(s, self) {
+        if self.fold.is_some() && !can_fold(session, self) {
             return Err(NEEDS_SERVER);
         }
         if let Some(variant) = self.regrouped {
-            Box::pin(validate::check(s, &self.shards, variant, run)).await?;
+            Box::pin(validate::check(session, &self.shards, variant, run)).await?;
         }
         if self.first_locked.is_some() {
-            for plan in Box::pin(lock_plans(s, self, run)).await? {
-                match Box::pin(attempt(s, self, Some(&plan), run)).await {
-                    Err(NoResult::Declined(_)) => s.branches.release_idle(),
+            for plan in Box::pin(lock_plans(session, self, run)).await? {
+                match Box::pin(attempt(session, self, Some(&plan), run)).await {
+                    Err(NoResult::Declined(_)) => session.branches.release_idle(),
                     merged => return Ok(merged?.0),
                 }
             }
         }
-        match attempt(s, self, None, run).await {
+        match attempt(session, self, None, run).await {
             // A shard may raise this error on prepare, before there are results to merge.
             Err(NoResult::Failed(ExecError::Server(e))) if e.code == NOT_GROUPED => {
                 Err(INCOMPARABLE)
@@ -95,11 +99,11 @@ impl Execute for MergeRoute {
 }
 
 /// False if the session's settings format numbers, strings or warnings differently from the proxy.
-fn can_fold(s: &Session, route: &MergeRoute) -> bool {
-    let settings = &s.client.settings.all;
+fn can_fold(session: &Session, route: &MergeRoute) -> bool {
+    let settings = &session.client.settings.all;
     if route.has_concat() {
         let of_warnings = ["lc_messages", "max_error_count"];
-        return s.client.settings.sends_utf8()
+        return session.client.settings.sends_utf8()
             && of_warnings.iter().all(|name| settings.get(name).is_none());
     }
     let results = settings.get("character_set_results").unwrap_or_default();
@@ -112,7 +116,7 @@ fn can_fold(s: &Session, route: &MergeRoute) -> bool {
 /// Locks the rows of a read with LIMIT without sending them to the client. Returns each row's shard and the
 /// key literals in its first column, or `None` if every shard must lock its own first rows.
 pub(crate) async fn lock_first_rows(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     may_tie: bool,
     run: Run<'_>,
@@ -123,8 +127,8 @@ pub(crate) async fn lock_first_rows(
         return Ok(None);
     };
     // Only a server that has all tied rows can decide which of them come first.
-    let is_cut = s.has_short_sort_length();
-    if is_cut || may_tie && limit_locking::ends_in_tie(s, route, first, run).await? {
+    let is_cut = session.has_short_sort_length();
+    if is_cut || may_tie && limit_locking::ends_in_tie(session, route, first, run).await? {
         return Ok(None);
     }
     let route = MergeRoute {
@@ -132,8 +136,8 @@ pub(crate) async fn lock_first_rows(
         limit: RowLimit::skipping(first.rows),
         ..route.clone()
     };
-    for plan in lock_plans(s, &route, run).await? {
-        let taken = match attempt(s, &route, Some(&plan), run.with_sink(&DiscardSink)).await {
+    for plan in lock_plans(session, &route, run).await? {
+        let taken = match attempt(session, &route, Some(&plan), run.with_sink(&DiscardSink)).await {
             Ok((_, taken)) => taken,
             Err(NoResult::Failed(error)) => return Err(error),
             Err(_) => continue,
@@ -147,18 +151,18 @@ pub(crate) async fn lock_first_rows(
 
 /// Returns the lock plans to try before every shard locks LIMIT rows.
 async fn lock_plans(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     run: Run<'_>,
 ) -> Result<Vec<LockPlan>, ExecError> {
     // Other connections would wait for the session's own table locks.
-    let has_tables = s.branches.locked().next().is_some();
+    let has_tables = session.branches.locked().next().is_some();
     match route.first_locked.as_ref().filter(|_| !has_tables) {
         Some(first) if !run.plan.flags.skips_locked => {
-            limit_locking::lock_plans(s, route, first, run).await
+            limit_locking::lock_plans(session, route, first, run).await
         }
-        Some(first) if limit_locking::keeps_locks(s) => Ok(Vec::from_iter(
-            skip_locked_keys::lock_plan(s, route, first, run).await?,
+        Some(first) if limit_locking::keeps_locks(session) => Ok(Vec::from_iter(
+            skip_locked_keys::lock_plan(session, route, first, run).await?,
         )),
         _ => Ok(Vec::new()),
     }
@@ -166,25 +170,25 @@ async fn lock_plans(
 
 /// Runs one merge attempt. With `plan`, the shards may be asked for fewer rows than the result needs.
 async fn attempt(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     plan: Option<&LockPlan>,
     run: Run<'_>,
 ) -> Result<(Outcome, MergedRows), NoResult> {
-    let described = Box::pin(shard_reads::describe(s, route, run)).await?;
-    leased::acquire_all(s, &route.shards, run.plan.flags).await?;
-    let releases = plan.is_none() && skip_locked::prepare(s, route, run.plan.flags)?;
-    let for_all = request(s, &route.text, route, run);
+    let described = Box::pin(shard_reads::describe(session, route, run)).await?;
+    leased::acquire_all(session, &route.shards, run.plan.flags).await?;
+    let releases = plan.is_none() && skip_locked::prepare(session, route, run.plan.flags)?;
+    let for_all = request(session, &route.text, route, run);
     let request_of = |n| (n, plan.map_or(&for_all, |p| &p.requests[n]));
-    let mut streams = send(s, route, (0..route.shards.len()).map(request_of), run).await?;
-    let watch = s.watch_lock_waits();
-    let writer = SinkWriter::new(s, run);
+    let mut streams = send(session, route, (0..route.shards.len()).map(request_of), run).await?;
+    let watch = session.watch_lock_waits();
+    let writer = SinkWriter::new(session, run);
     let mut merge = Merge {
-        worker: &s.worker,
-        info: &s.client.info,
-        io: &mut s.io,
+        worker: &session.worker,
+        info: &session.client.info,
+        io: &mut session.io,
         route,
-        conns: &mut s.branches,
+        conns: &mut session.branches,
         streams: &mut streams,
         lock_limits: plan.map(|p| &p.limits[..]),
         taken: MergedRows::default(),
@@ -196,13 +200,13 @@ async fn attempt(
         && route.groups.is_none()
         && let Ok(summary) = &mut merged
     {
-        match shard_reads::found_rows(s, route, &mut streams).await {
+        match shard_reads::found_rows(session, route, &mut streams).await {
             Ok(rows) => summary.found_rows = rows,
             Err(error) => merged = Err(error.into()),
         }
     }
     let is_flushed = writer.is_flushed();
-    let stopped = drain::drain_all(s, &mut streams).await;
+    let stopped = drain::drain_all(session, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     let merged = match (merged, plan) {
         // Every shard raises a warning that a single server would raise once.
@@ -212,38 +216,39 @@ async fn attempt(
             Err(Abort::Ambiguous)
         }
         (Ok(summary), Some(p)) if stopped.is_ok() => {
-            let is_proven = Box::pin(limit_locking::is_proven(s, route, p, &taken, run)).await;
-            let is_proven = is_proven.inspect_err(|_| writer.take_back(&mut s.io))?;
+            let is_proven =
+                Box::pin(limit_locking::is_proven(session, route, p, &taken, run)).await;
+            let is_proven = is_proven.inspect_err(|_| writer.take_back(&mut session.io))?;
             is_proven.then_some(summary).ok_or(Abort::Unproven)
         }
         (merged, _) => merged,
     };
     if route.first_locked.is_some() && (is_victim || matches!(merged, Err(Abort::Unproven))) {
-        contention::note(s, run);
+        contention::note(session, run);
     }
     if plan.is_some() && merged.is_err() {
-        writer.take_back(&mut s.io);
+        writer.take_back(&mut session.io);
     }
     match merged {
         Ok(summary) => {
             stopped?;
-            let (warnings, mut outcome) = build_outcome(s, route, &streams, summary).await?;
+            let (warnings, mut outcome) = build_outcome(session, route, &streams, summary).await?;
             outcome.rows_sent = Some(writer.rows.get());
-            key_moves::check(s)?;
+            key_moves::check(session)?;
             if releases {
-                skip_locked::release(s, route, &taken.counts).await?;
+                skip_locked::release(session, route, &taken.counts).await?;
             }
-            writer.end(s, warnings);
+            writer.end(session, warnings);
             Ok((outcome, taken))
         }
         Err(Abort::Failed(error)) if !is_rewrite_error(&error, route) => {
-            let error = client_error(s, route, error, stopped, is_victim).await;
+            let error = client_error(session, route, error, stopped, is_victim).await;
             Err(error.into())
         }
         Err(abort) => {
-            writer.take_back(&mut s.io);
+            writer.take_back(&mut session.io);
             stopped?;
-            let outcome = Box::pin(fall_back(s, route, abort, is_flushed, run)).await?;
+            let outcome = Box::pin(fall_back(session, route, abort, is_flushed, run)).await?;
             Ok((outcome, taken))
         }
     }
@@ -259,7 +264,7 @@ fn is_rewrite_error(error: &ExecError, route: &MergeRoute) -> bool {
 
 /// Chooses the fallback for an aborted merge.
 async fn fall_back(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     abort: Abort,
     is_flushed: bool,
@@ -268,13 +273,13 @@ async fn fall_back(
     match abort {
         // Rows have been sent, and later rows may belong to the same groups.
         Abort::Inexact(error) if is_flushed => {
-            note_long_groups(s, run);
+            note_long_groups(session, run);
             Err(error.into())
         }
         Abort::Failed(error) if is_flushed => Err(error.into()),
         Abort::NoRows => {
-            key_moves::check(s)?;
-            Ok(leased::run(s, route.shards[0], None, run).await?)
+            key_moves::check(session)?;
+            Ok(leased::run(session, route.shards[0], None, run).await?)
         }
         // The same statement may be mergeable with other values.
         Abort::Ambiguous | Abort::Unproven | Abort::Inexact(ReadError::InexactAggregate) => {
@@ -286,7 +291,7 @@ async fn fall_back(
 
 /// Returns the warning count and the outcome, from the ends of the shards' results.
 async fn build_outcome(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     streams: &Streams,
     summary: Summary,
@@ -306,14 +311,17 @@ async fn build_outcome(
         let Some(StreamEnd::Rows(end)) = stream.end() else {
             continue;
         };
-        let branch = s.branches.held(shard)?;
+        let branch = session.branches.held(shard)?;
         branch.open = end.status & SERVER_STATUS_IN_TRANS != 0;
         if end.warnings > 0 {
             warned.push((shard, end.warnings));
         }
     }
     let shards = Vec::from_iter(warned.iter().map(|(shard, _)| *shard));
-    let mut fetched = s.branches.run_on_each(&shards, diagnostics::fetch).await;
+    let mut fetched = session
+        .branches
+        .run_on_each(&shards, diagnostics::fetch)
+        .await;
     let mut diagnostics = Diagnostics::default();
     for (shard, mut count) in warned {
         let mut own = fetched.remove(&shard).transpose()?.unwrap_or_default();
@@ -327,14 +335,14 @@ async fn build_outcome(
     }
     diagnostics.add(summary.diagnostics);
     outcome.conditions = diagnostics.into();
-    if !s.branches.in_transaction() {
-        s.branches.next = None;
+    if !session.branches.in_transaction() {
+        session.branches.next = None;
     }
     Ok((warnings, outcome))
 }
 
-fn note_long_groups(s: &Session, run: Run<'_>) {
-    let mut known = s.worker.long_groups.borrow_mut();
+fn note_long_groups(session: &Session, run: Run<'_>) {
+    let mut known = session.worker.long_groups.borrow_mut();
     if known.len() >= LONG_GROUPS_MAX {
         known.clear();
     }

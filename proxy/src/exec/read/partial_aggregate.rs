@@ -34,25 +34,25 @@ const INEXACT: &str = "the aggregates cannot be combined exactly";
 
 impl Execute for PartialRoute {
     /// Runs the statement with partial aggregation.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        check_session(s)?;
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        check_session(session)?;
         // Only the connection that has the tables of a broadcast can describe a join with them.
         if let Some(gather) = tree.gathered {
-            return run_on(s, gather, self, run).await;
+            return run_on(session, gather, self, run).await;
         }
-        let mut gather = GatherConn::open(s, self.gather_shard, run.plan.flags).await?;
-        let attempt = run_on(s, &mut gather, self, run).await;
+        let mut gather = GatherConn::open(session, self.gather_shard, run.plan.flags).await?;
+        let attempt = run_on(session, &mut gather, self, run).await;
         if !matches!(attempt, Err(NoResult::Failed(_))) {
-            gather.close(&s.worker).await;
+            gather.close(&session.worker).await;
         }
         attempt
     }
 }
 
-fn check_session(s: &Session) -> Result<(), NoResult> {
+fn check_session(session: &Session) -> Result<(), NoResult> {
     // Client SQL is mixed with the proxy's UTF-8 names. With a low `max_sort_length`, shards would group by a
     // prefix where a single server uses the whole value.
-    if !s.client.settings.has_utf8_names() || s.has_short_sort_length() {
+    if !session.client.settings.has_utf8_names() || session.has_short_sort_length() {
         return Err(NoResult::Declined(
             "the session does not use utf8mb4, or has a low max_sort_length",
         ));
@@ -62,27 +62,27 @@ fn check_session(s: &Session) -> Result<(), NoResult> {
 
 /// Runs the statement with the temporary tables on a connection that the caller closes.
 async fn run_on(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Attempt {
-    let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
-    let work = create_tables(s, gather, route, run);
-    let columns = s.cancellable(work).await??;
+    let time = cross_shard_write::common_time(session).filter(|_| run.plan.flags.clock);
+    let work = create_tables(session, gather, route, run);
+    let columns = session.cancellable(work).await??;
     let columns = columns.ok_or(NoResult::Unsupported(INEXACT))?;
-    let bytes = match load_tables(s, gather, route, run, time.as_deref()).await {
+    let bytes = match load_tables(session, gather, route, run, time.as_deref()).await {
         Ok(bytes) => bytes.ok_or(NoResult::Declined("a shard raised a warning"))?,
         // The join matches may be fewer than all groups.
         Err(error) if route.is_linked => return Err(NoResult::from(error).unless_too_large()),
         Err(error) => return Err(error.into()),
     };
-    if is_ambiguous(s, gather, route).await? {
+    if is_ambiguous(session, gather, route).await? {
         return Err(NoResult::Declined(
             "different strings are equal under their collation",
         ));
     }
-    match finish(s, gather, route, run, &columns, time).await? {
+    match finish(session, gather, route, run, &columns, time).await? {
         Some(outcome) => Ok(Outcome {
             bytes,
             shards: route.shards.iter().copied().collect(),
@@ -96,37 +96,44 @@ async fn run_on(
 
 /// Loads the temporary tables and returns the bytes copied, or `None` to fall back to a gather.
 async fn load_tables(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
     time: Option<&str>,
 ) -> Result<Option<usize>, ExecError> {
-    let limit = s
+    let limit = session
         .client
         .settings
         .time_limit()
         .filter(|_| route.gather.is_some());
-    let steps = s.client.statement.steps.clone();
+    let steps = session.client.statement.steps.clone();
     let thread = gather.thread();
     // Gives up on warnings: every shard raises one that a single server would raise once.
     let filling = load_aggregates(
-        &s.worker,
-        &s.client,
-        &mut s.branches,
+        &session.worker,
+        &session.client,
+        &mut session.branches,
         gather,
         route,
         run,
         time,
     );
-    let filling = Box::pin(steps.wait((&s.worker, &s.io, &s.client.info), thread, filling));
-    let filling = with_gather_timeout(&s.worker, &steps, filling);
+    let filling = Box::pin(steps.wait(
+        (&session.worker, &session.io, &session.client.info),
+        thread,
+        filling,
+    ));
+    let filling = with_gather_timeout(&session.worker, &steps, filling);
     let result = with_time_limit(limit, &steps, filling).await;
-    let bytes = s.branches.after_steps(&s.client, result).await?;
+    let bytes = session
+        .branches
+        .after_steps(&session.client, result)
+        .await?;
     let Some(gather_route) = route.gather.as_ref().filter(|_| bytes.is_some()) else {
         return Ok(bytes);
     };
-    let cut = probe::find_repeated_hour(s, gather, gather_route).await?;
+    let cut = probe::find_repeated_hour(session, gather, gather_route).await?;
     Ok(bytes.filter(|_| cut.is_none()))
 }
 
@@ -134,13 +141,16 @@ async fn load_tables(
 /// its aggregates cannot be combined exactly. A column is `None` if the temporary tables give the same
 /// definition.
 async fn create_tables(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Result<Option<Vec<Option<ResultColumn>>>, ExecError> {
     let conn = gather.conn()?;
-    conn.plan_session(&s.client.settings.all, s.client.database.on_servers());
+    conn.plan_session(
+        &session.client.settings.all,
+        session.client.database.on_servers(),
+    );
     let Ok(columns) = describe_columns(conn, run.text).await? else {
         return Ok(None);
     };
@@ -166,7 +176,9 @@ async fn create_tables(
             own.take_if(|own| own == finished);
         }
     }
-    gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+    gather
+        .conn()?
+        .plan_session(&copy_settings(&session.worker), None);
     Ok(Some(columns))
 }
 
@@ -220,13 +232,13 @@ async fn create(gather: &mut GatherConn, route: &PartRoute) -> Result<bool, Exec
 /// True if strings that compare as equal have different bytes. A single server returns the one it reads
 /// first.
 async fn is_ambiguous(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
 ) -> Result<bool, ExecError> {
     for query in route.parts.iter().filter_map(|p| p.ambiguity.as_ref()) {
         let running = gather.conn()?.run(query);
-        let response: Result<ServerResponse, ShardError> = s.cancellable(running).await?;
+        let response: Result<ServerResponse, ShardError> = session.cancellable(running).await?;
         if response?.number() != Some(0) {
             return Ok(true);
         }
@@ -236,27 +248,27 @@ async fn is_ambiguous(
 
 /// Runs the final aggregation on the temporary tables. Returns `None` if the server rejects it.
 async fn finish(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
     columns: &[Option<ResultColumn>],
     time: Option<String>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let database = s.client.database.on_servers();
+    let database = session.client.database.on_servers();
     let request = run.request_once(&route.finish, &route.finish_params);
     let conn = gather.conn()?;
-    conn.plan_session(&s.client.settings.all, database);
+    conn.plan_session(&session.client.settings.all, database);
     if let Some(time) = &time {
         conn.plan_clock(time);
     }
-    let queued = s.cancellable(request.queue(conn)).await??;
+    let queued = session.cancellable(request.queue(conn)).await??;
     if queued.is_err() {
         return Ok(None);
     }
     conn.flush().await?;
-    let writer = SinkWriter::new(s, run);
-    let Some(end) = relay_rows(s, conn, columns, &writer).await? else {
+    let writer = SinkWriter::new(session, run);
+    let Some(end) = relay_rows(session, conn, columns, &writer).await? else {
         return Ok(None);
     };
     let warnings = match end.warnings {
@@ -264,7 +276,7 @@ async fn finish(
         _ => diagnostics::fetch(conn).await?,
     };
     let rows = writer.rows.get();
-    writer.end(s, end.warnings);
+    writer.end(session, end.warnings);
     Ok(Some(Outcome {
         path: Path::MultiShard,
         row_count: Some(-1),
@@ -289,13 +301,13 @@ fn as_executed(described: &ResultColumn, run: &ResultColumn) -> ResultColumn {
 /// Relays the pending result under the definitions in `columns`; the caller sends the end packet. Returns
 /// `None`, with nothing sent, if the result does not match them.
 async fn relay_rows(
-    s: &mut Session,
+    session: &mut Session,
     conn: &mut ServerConn,
     columns: &[Option<ResultColumn>],
     writer: &SinkWriter<'_>,
 ) -> Result<Option<RowsEnd>, ExecError> {
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
-    s.cancellable(rows.open(conn)).await??;
+    session.cancellable(rows.open(conn)).await??;
     let count = columns.len();
     let columns: Vec<ResultColumn> = columns
         .iter()
@@ -304,11 +316,11 @@ async fn relay_rows(
         .collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
-    writer.begin(&mut s.io, &columns);
-    while s.cancellable(rows.next(conn)).await?? {
+    writer.begin(&mut session.io, &columns);
+    while session.cancellable(rows.next(conn)).await?? {
         if is_alike {
-            writer.push(&mut s.io, Row::new(&columns, rows.row()));
-            writer.flush_if_full(&mut s.io).await?;
+            writer.push(&mut session.io, Row::new(&columns, rows.row()));
+            writer.flush_if_full(&mut session.io).await?;
         }
     }
     match rows.end() {
@@ -316,7 +328,7 @@ async fn relay_rows(
         // The error terminates the rows already sent.
         Some(StreamEnd::Err(err)) if writer.is_flushed() => Err(ExecError::Server(err.clone())),
         _ => {
-            writer.take_back(&mut s.io);
+            writer.take_back(&mut session.io);
             Ok(None)
         }
     }

@@ -16,25 +16,25 @@ use std::rc::Rc;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// Sends the statement to each shard and relays the rows, shard by shard.
-pub(crate) async fn run(s: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
-    if s.client.statement.move_watch.is_some() {
-        return Box::pin(run_with(s, shards, run, async |_| Ok(()))).await;
+pub(crate) async fn run(session: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
+    if session.client.statement.move_watch.is_some() {
+        return Box::pin(run_with(session, shards, run, async |_| Ok(()))).await;
     }
-    Ok(relay_rows(s, shards, Part::Last, run).await?.0)
+    Ok(relay_rows(session, shards, Part::Last, run).await?.0)
 }
 
 /// Like [`run`], but calls `before_end` before the terminating packet, which its error replaces.
 pub(crate) async fn run_with(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     run: Run<'_>,
     before_end: impl AsyncFnOnce(&mut Session) -> Result<(), ExecError>,
 ) -> ExecResult {
-    let (outcome, warnings) = relay_rows(s, shards, Part::Middle, run).await?;
+    let (outcome, warnings) = relay_rows(session, shards, Part::Middle, run).await?;
     if outcome.error.is_none() {
-        before_end(s).await?;
-        key_moves::check(s)?;
-        SinkWriter::new(s, run).end(s, warnings);
+        before_end(session).await?;
+        key_moves::check(session)?;
+        SinkWriter::new(session, run).end(session, warnings);
     }
     Ok(outcome)
 }
@@ -42,13 +42,13 @@ pub(crate) async fn run_with(
 /// Relays the rows of all shards; returns the outcome and the warning count. `last_part` applies to the last
 /// shard, unless it is the only one.
 async fn relay_rows(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     last_part: Part,
     run: Run<'_>,
 ) -> Result<(Outcome, u16), ExecError> {
-    send(s, shards, run).await?;
-    let watch = s.watch_lock_waits();
+    send(session, shards, run).await?;
+    let watch = session.watch_lock_waits();
     let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
     let mut outcome = Outcome {
         path: Path::MultiShard,
@@ -75,35 +75,38 @@ async fn relay_rows(
             deadlock: deadlock.clone(),
             ..Default::default()
         };
-        let end = leased::relay_on(s, shard, options).await?;
+        let end = leased::relay_on(session, shard, options).await?;
         outcome.bytes += end.bytes;
         if let Some(err) = end.err {
             // Drain the other pending responses, or their connections would have to be closed.
-            discard(s, &shards[i + 1..], deadlock).await?;
+            discard(session, &shards[i + 1..], deadlock).await?;
             outcome.error = Some(Box::new(err));
             if lock_waits::was_victim(watch).await {
-                s.branches.rollback_all().await;
+                session.branches.rollback_all().await;
             }
             // Any of the shards may have rolled back its branch.
-            s.check_after_error(shards).await;
+            session.check_after_error(shards).await;
             return Ok((outcome, warnings));
         }
         columns = columns.or_else(|| Some(end.columns.into()));
-        s.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0;
+        session.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0;
         rows += end.rows;
         warnings = warnings.saturating_add(end.warnings);
     }
     outcome.found_rows = Some(rows);
     let mut diagnostics = Diagnostics::default();
     if warnings > 0 {
-        let fetched = s.branches.run_on_each(shards, diagnostics::fetch).await;
+        let fetched = session
+            .branches
+            .run_on_each(shards, diagnostics::fetch)
+            .await;
         for more in fetched.into_values() {
             diagnostics.add(more?);
         }
     }
     outcome.conditions = diagnostics.into();
-    if !s.branches.in_transaction() {
-        s.branches.next = None;
+    if !session.branches.in_transaction() {
+        session.branches.next = None;
     }
     Ok((outcome, warnings))
 }
@@ -111,36 +114,36 @@ async fn relay_rows(
 /// Sends the statement to each shard in ascending order, so that two sessions never wait for each other's
 /// connections.
 pub(crate) async fn send(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     run: Run<'_>,
 ) -> Result<(), ExecError> {
-    let request = leased::request(s, run);
+    let request = leased::request(session, run);
     let flags = run.plan.flags;
-    leased::acquire_all(s, shards, flags).await?;
+    leased::acquire_all(session, shards, flags).await?;
     if request.is_prepared() {
         let requests = Vec::from_iter(shards.iter().map(|shard| (*shard, request.clone())));
-        Box::pin(leased::prepare_all(s, shards, &requests, flags)).await?;
+        Box::pin(leased::prepare_all(session, shards, &requests, flags)).await?;
     }
-    let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
+    let time = cross_shard_write::common_time(session).filter(|_| flags.clock);
     for (n, &shard) in shards.iter().enumerate() {
-        let queued = leased::send(s, shard, &request, (flags, time.as_deref())).await?;
+        let queued = leased::send(session, shard, &request, (flags, time.as_deref())).await?;
         if let Err(err) = queued {
             // The preceding shards accepted the statement and will respond.
-            discard(s, &shards[..n], None).await?;
-            s.check_after_error(&shards[..=n]).await;
+            discard(session, &shards[..n], None).await?;
+            session.check_after_error(&shards[..=n]).await;
             return Err(ExecError::Server(err));
         }
-        let sent = s.branches.held(shard)?.conn()?.flush().await;
+        let sent = session.branches.held(shard)?.conn()?.flush().await;
         if let Err(e) = sent {
-            return Err(s.branches.abort(e).await);
+            return Err(session.branches.abort(e).await);
         }
     }
     Ok(())
 }
 
 async fn discard(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     deadlock: Option<Rc<Cell<bool>>>,
 ) -> Result<(), ExecError> {
@@ -150,7 +153,7 @@ async fn discard(
             deadlock: deadlock.clone(),
             ..Default::default()
         };
-        leased::relay_on(s, shard, options).await?;
+        leased::relay_on(session, shard, options).await?;
     }
     Ok(())
 }

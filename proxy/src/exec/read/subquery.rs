@@ -12,12 +12,12 @@ use sql::splice::Splices;
 
 impl Execute for SubqueriesRoute {
     /// Evaluates the subqueries, and runs the statement with their values.
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
         let mut inputs = Inputs::new(run, tree.run_query);
         let mut splices = Splices::default();
-        let args = run.route_context(s).args;
+        let args = run.route_context(session).args;
         for subquery in &self.aggregates {
-            let rows: InputRows = inputs.collect(s, "subquery", &subquery.input).await?;
+            let rows: InputRows = inputs.collect(session, "subquery", &subquery.input).await?;
             let mut constants = Vec::new();
             for (n, column) in rows.columns.iter().enumerate().filter(|_| rows.len() == 1) {
                 let value = rows
@@ -30,23 +30,24 @@ impl Execute for SubqueriesRoute {
                 .ok_or(INEXACT_VALUE)?;
         }
         for subquery in &self.key_lists {
-            let (sql, rows_max) = subquery.input(s.worker.shared.pool.gather_keys_max);
-            let keys: InputKeys = inputs.collect(s, "subquery", &sql).await?;
+            let (sql, rows_max) = subquery.input(session.worker.shared.pool.gather_keys_max);
+            let keys: InputKeys = inputs.collect(session, "subquery", &sql).await?;
             if keys.values.len() + keys.nulls > rows_max {
                 return Err(TOO_MANY_ROWS);
             }
-            let set = key_set(s, subquery.kind, keys.values)?;
+            let set = key_set(session, subquery.kind, keys.values)?;
             subquery.replace(&args, (&set, keys.nulls > 0), &mut splices);
         }
         let text = splices.apply(run.text);
-        let profiled = s.client.statement.profile.enter("statement", &text);
-        let execute =
-            async |s: &mut Session, f: &_, run: Run<'_>| (tree.run_query)(s, f, run).await;
-        let done = internal_query::run(s, (&text, &self.params), run, execute).await;
+        let profiled = session.client.statement.profile.enter("statement", &text);
+        let execute = async |session: &mut Session, f: &_, run: Run<'_>| {
+            (tree.run_query)(session, f, run).await
+        };
+        let done = internal_query::run(session, (&text, &self.params), run, execute).await;
         let outcome = done.ok_or(NoResult::Declined(
             "the statement cannot be planned with the constants",
         ))??;
-        let profile = &s.client.statement.profile;
+        let profile = &session.client.statement.profile;
         profile.leave(profiled, &outcome.shards, outcome.output());
         Ok(inputs.finish(outcome))
     }

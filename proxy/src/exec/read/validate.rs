@@ -17,39 +17,41 @@ const TOO_MANY_PREPARED: u16 = 1461;
 /// Prepares the statement on the first shard, unless the plan records that it is valid. A server error is
 /// returned to the client. `variant` distinguishes texts of one plan whose literals may affect validity.
 pub(crate) async fn check(
-    s: &mut Session,
+    session: &mut Session,
     shards: &[ShardId],
     variant: u64,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
     let mut hasher = DefaultHasher::new();
-    (variant, s.client.settings.all.get("sql_mode")).hash(&mut hasher);
+    (variant, session.client.settings.all.get("sql_mode")).hash(&mut hasher);
     let fingerprint = Some(hasher.finish());
     let is_known = run.plan.validated.get() == fingerprint;
     let Some(&shard) = shards.first().filter(|_| !is_known) else {
         return Ok(());
     };
     let flags = run.plan.flags;
-    leased::acquire_all(s, shards, flags).await?;
-    let worker = &s.worker;
-    let client = &s.client;
+    leased::acquire_all(session, shards, flags).await?;
+    let worker = &session.worker;
+    let client = &session.client;
     let variables = flags.reads_user_variables;
-    let acquiring = s.branches.acquire_to_read(worker, client, shard, variables);
-    cancellable(worker, &s.io, &client.info, acquiring).await??;
-    match leased::run_command(s, shard, async |conn| {
+    let acquiring = session
+        .branches
+        .acquire_to_read(worker, client, shard, variables);
+    cancellable(worker, &session.io, &client.info, acquiring).await??;
+    match leased::run_command(session, shard, async |conn| {
         describe_columns(conn, run.text).await
     })
     .await
     {
         Ok(Err(err)) if err.code == TOO_MANY_PREPARED => Ok(()),
         Ok(Err(err)) if err.code != NO_SUCH_TABLE => {
-            s.check_after_error(shards).await;
+            session.check_after_error(shards).await;
             Err(ExecError::Server(err))
         }
         Ok(_) => {
             run.plan.validated.set(fingerprint);
             Ok(())
         }
-        Err(e) => Err(s.branches.abort_unless_server(e).await),
+        Err(e) => Err(session.branches.abort_unless_server(e).await),
     }
 }

@@ -16,16 +16,18 @@ const NO_ACCOUNTS: &str = "this proxy has no accounts of its own on a shard; it 
     and a manager_user to create them";
 
 /// Returns true if a shard account of the session may differ from its user's privileges.
-pub(crate) fn is_possible(s: &mut Session) -> bool {
-    s.client.user.is_catalog_user()
-        && (!s.client.access.is_checked_by_shards
-            || s.branches.has_other_account(s.client.class.account))
+pub(crate) fn is_possible(session: &mut Session) -> bool {
+    session.client.user.is_catalog_user()
+        && (!session.client.access.is_checked_by_shards
+            || session
+                .branches
+                .has_other_account(session.client.class.account))
 }
 
 /// Returns the privileges of each held connection's account; `None` if they are no longer known.
-pub(crate) fn held_privileges(s: &mut Session) -> Vec<(ShardId, Option<Arc<Grants>>)> {
-    let accounts = &s.worker.shared.directory.accounts;
-    let held = s.branches.iter_mut().filter_map(|branch| {
+pub(crate) fn held_privileges(session: &mut Session) -> Vec<(ShardId, Option<Arc<Grants>>)> {
+    let accounts = &session.worker.shared.directory.accounts;
+    let held = session.branches.iter_mut().filter_map(|branch| {
         let account = branch.conn().ok()?.class.account.rows();
         Some((branch.shard, accounts.hold(account)))
     });
@@ -33,20 +35,21 @@ pub(crate) fn held_privileges(s: &mut Session) -> Vec<(ShardId, Option<Arc<Grant
 }
 
 /// Refuses a statement that might use a privilege which only the shard account has.
-pub(crate) async fn authorize(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    s.client
+pub(crate) async fn authorize(session: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    session
+        .client
         .authorize_possible(run.catalog, &run.plan.privileges)?;
     // The proxy does not know which privileges INVOKER code uses. Whatever a definer's code calls runs as the
     // definer, so only the objects that the statement names matter.
-    for (shard, why) in lenient_shards(s, run)? {
+    for (shard, why) in lenient_shards(session, run)? {
         for name in &run.plan.tables {
             if let Some(view) = run.catalog.tables.get(name).filter(|t| t.is_view()) {
                 let defining = view.defining_shard(run.catalog).unwrap_or(shard);
-                refuse_invoker(s, defining, &GrantLevel::Table(name.clone()), why).await?;
+                refuse_invoker(session, defining, &GrantLevel::Table(name.clone()), why).await?;
             }
         }
         for routine in run.plan.privileges.routines() {
-            refuse_invoker(s, shard, &GrantLevel::Routine(routine.clone()), why).await?;
+            refuse_invoker(session, shard, &GrantLevel::Routine(routine.clone()), why).await?;
         }
     }
     Ok(())
@@ -54,20 +57,20 @@ pub(crate) async fn authorize(s: &mut Session, run: Run<'_>) -> Result<(), ExecE
 
 /// Returns the shards that would allow more than the session may do, each with the reason.
 fn lenient_shards(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
 ) -> Result<Vec<(ShardId, &'static str)>, ExecError> {
-    let grants = s.client.privileges(run.catalog)?;
+    let grants = session.client.privileges(run.catalog)?;
     let mut shards = Vec::new();
     if grants.is_superuser() {
         return Ok(shards);
     }
-    for (shard, held) in held_privileges(s) {
+    for (shard, held) in held_privileges(session) {
         if !held.is_some_and(|held| grants.includes(&held)) {
             shards.push((shard, REVOKED));
         }
     }
-    let handles = s.worker.shared.shards();
+    let handles = session.worker.shared.shards();
     for shard in run.catalog.shard_ids() {
         let handle = handles.get(run.catalog.shard_name(shard));
         if handle.is_some_and(|handle| handle.login.accounts.is_none()) {
@@ -78,15 +81,15 @@ fn lenient_shards(
 }
 
 async fn refuse_invoker(
-    s: &Session,
+    session: &Session,
     shard: ShardId,
     object: &GrantLevel,
     why: &'static str,
 ) -> Result<(), ExecError> {
     // A query on a held connection would replace its diagnostics.
-    let pool = s.worker.pool(shard)?;
-    let settings = &s.client.settings.plain;
-    let mut lease = pool.lease(s.client.class, settings, None).await?;
+    let pool = session.worker.pool(shard)?;
+    let settings = &session.client.settings.plain;
+    let mut lease = pool.lease(session.client.class, settings, None).await?;
     if lease.conn()?.runs_as_invoker(object).await? {
         let object = object.to_string();
         return Err(PrivilegeError::InvokerUnchecked { object, why }.into());

@@ -27,9 +27,12 @@ pub(crate) fn has_internal_steps(operator: &Operator, run: Run<'_>) -> bool {
 
 /// Returns the role that the statement's internal steps need. `None` if the user's own privileges suffice, or
 /// if the proxy cannot prove that they allow the statement; the shards then decide.
-pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<String>, ExecError> {
+pub(crate) async fn needed(
+    session: &mut Session,
+    run: Run<'_>,
+) -> Result<Option<String>, ExecError> {
     let plan = run.plan;
-    let client = &s.client;
+    let client = &session.client;
     if !client.user.is_catalog_user() || client.settings.all.get(ACTIVE_ROLE).is_some() {
         return Ok(None);
     }
@@ -53,8 +56,8 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
     // Code with SQL SECURITY INVOKER would run with the role.
     let runs_code = plan.privileges.calls_routines() || plan.flags.stored_code && !views.is_empty();
     // A held connection may still have the account from before a GRANT, which may lack the role.
-    let lacks_role = s.branches.has_other_account(client.class.account)
-        && held_privileges(s)
+    let lacks_role = session.branches.has_other_account(client.class.account)
+        && held_privileges(session)
             .iter()
             .any(|(_, held)| held.as_ref().is_none_or(|held| !role.is_needed_by(held)));
     if runs_code
@@ -65,7 +68,7 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
         return Ok(None);
     }
     for view in views {
-        if !may_read_view(s, view, run).await? {
+        if !may_read_view(session, view, run).await? {
             return Ok(None);
         }
     }
@@ -73,12 +76,14 @@ pub(crate) async fn needed(s: &mut Session, run: Run<'_>) -> Result<Option<Strin
 }
 
 /// Asks a server whether the user may read a view, which also depends on its definer and SQL SECURITY.
-async fn may_read_view(s: &Session, view: &Table, run: Run<'_>) -> Result<bool, ExecError> {
+async fn may_read_view(session: &Session, view: &Table, run: Run<'_>) -> Result<bool, ExecError> {
     let shard = view.defining_shard(run.catalog);
-    let pool = s.worker.pool(shard.ok_or_else(router::plan::no_shards)?)?;
-    let settings = &s.client.settings.plain;
-    let database = s.client.database.on_servers();
-    let mut lease = pool.lease(s.client.class, settings, database).await?;
+    let pool = session
+        .worker
+        .pool(shard.ok_or_else(router::plan::no_shards)?)?;
+    let settings = &session.client.settings.plain;
+    let database = session.client.database.on_servers();
+    let mut lease = pool.lease(session.client.class, settings, database).await?;
     let conn = lease.conn()?;
     conn.plan_session(settings, database);
     match conn.check_view(&view.name).await? {
@@ -91,9 +96,14 @@ async fn may_read_view(s: &Session, view: &Table, run: Run<'_>) -> Result<bool, 
 
 /// Runs a statement with a role active on every connection that it uses.
 pub(crate) async fn run<E: From<ExecError>>(
-    s: &mut Session,
+    session: &mut Session,
     role: String,
     statement: impl AsyncFnOnce(&mut Session) -> Result<Outcome, E>,
 ) -> Result<Outcome, E> {
-    run_with_variables(s, &[(ACTIVE_ROLE.to_string(), role)].into(), statement).await
+    run_with_variables(
+        session,
+        &[(ACTIVE_ROLE.to_string(), role)].into(),
+        statement,
+    )
+    .await
 }

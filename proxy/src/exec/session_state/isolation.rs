@@ -4,16 +4,16 @@ use crate::session::Session;
 use shard::Isolation;
 
 /// Returns the name of the isolation level variable for the servers' flavor.
-pub(crate) fn isolation_variable(s: &Session) -> &'static str {
-    s.worker.flavor.get().isolation_variable()
+pub(crate) fn isolation_variable(session: &Session) -> &'static str {
+    session.worker.flavor.get().isolation_variable()
 }
 
 /// Returns the level of the open or next transaction: the session's choice, or else the server default.
-pub(crate) fn isolation_level(s: &Session) -> Isolation {
-    s.branches.isolation(&s.worker, &s.client)
+pub(crate) fn isolation_level(session: &Session) -> Isolation {
+    session.branches.isolation(&session.worker, &session.client)
 }
 
 /// Returns true if the level takes gap locks, which READ COMMITTED and READ UNCOMMITTED do not.
-pub(crate) fn locks_gaps(s: &Session) -> bool {
-    isolation_level(s) >= Isolation::RepeatableRead
+pub(crate) fn locks_gaps(session: &Session) -> bool {
+    isolation_level(session) >= Isolation::RepeatableRead
 }

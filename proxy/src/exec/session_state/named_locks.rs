@@ -13,8 +13,8 @@ const NAMES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 192;
 
 /// Updates the session's pins after a statement that calls a named-lock function, whatever its result.
-pub(crate) async fn update(s: &mut Session, run: Run<'_>) {
-    let pinned = s
+pub(crate) async fn update(session: &mut Session, run: Run<'_>) {
+    let pinned = session
         .branches
         .iter_mut()
         .filter(|b| b.pins.named_locks || b.pins.released_locks);
@@ -32,7 +32,7 @@ pub(crate) async fn update(s: &mut Session, run: Run<'_>) {
     }
     // A prepared statement or a cursor can take locks unnoticed.
     names.is_incomplete |= branch.pins.sql_prepare || branch.pins.cursor;
-    if names.is_incomplete || !s.worker.may_fail_over() {
+    if names.is_incomplete || !session.worker.may_fail_over() {
         return;
     }
     if !names.known.is_empty() {

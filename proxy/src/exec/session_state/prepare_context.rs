@@ -24,37 +24,37 @@ const COMBINED: [&str; 5] = ["ANSI", "DB2", "MAXDB", "MSSQL", "POSTGRESQL"];
 /// Runs an execution under the current session settings, except for the parser modes, which come from prepare
 /// time. Fails if a non-ASCII text was prepared under another client character set.
 pub(crate) async fn with_prepare_settings(
-    s: &mut Session,
+    session: &mut Session,
     text: &[u8],
     then: &Rc<Settings>,
     run: impl AsyncFnOnce(&mut Session) -> ExecResult,
 ) -> ExecResult {
-    let now = &s.client.settings.plain;
+    let now = &session.client.settings.plain;
     if Rc::ptr_eq(now, then) {
-        return run(s).await;
+        return run(session).await;
     }
     if now.client_charset() != then.client_charset() && !text.is_ascii() {
         return Err(PrepareError::NeedsPrepare.into());
     }
     if now.get("sql_mode") == then.get("sql_mode") {
-        return run(s).await;
+        return run(session).await;
     }
-    let default = s.worker.shared.defaults().sql_mode().to_string();
+    let default = session.worker.shared.defaults().sql_mode().to_string();
     let mode = |settings: &Settings| {
         let set = settings.get("sql_mode").map(|m| m.trim_matches('\''));
         set.unwrap_or(&default).to_string()
     };
-    let now = s.client.settings.all.clone();
+    let now = session.client.settings.all.clone();
     let then = mode(then);
     let Some(mode) = mode_for_text(text, &then, &mode(&now)) else {
-        return run(s).await;
+        return run(session).await;
     };
     let mut settings = (*now).clone();
     settings.set("sql_mode", &format!("'{mode}'"));
-    s.client.settings.put(&s.worker, settings);
-    let meanwhile = s.client.settings.all.clone();
-    let done = run(s).await;
-    let after = s.client.settings.all.clone();
+    session.client.settings.put(&session.worker, settings);
+    let meanwhile = session.client.settings.all.clone();
+    let done = run(session).await;
+    let after = session.client.settings.all.clone();
     let mut settings = (*now).clone();
     // Keep any settings that the statement itself changed.
     for name in after.names().chain(meanwhile.names()) {
@@ -62,7 +62,7 @@ pub(crate) async fn with_prepare_settings(
             settings.restore(name, &after);
         }
     }
-    s.client.settings.put(&s.worker, settings);
+    session.client.settings.put(&session.worker, settings);
     done
 }
 

@@ -11,21 +11,21 @@ use sql::splice::Splices;
 const BIG: u64 = 1_000_000_000_000;
 
 /// Returns the text with the session's values substituted.
-pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
-    let client = &s.client;
+pub(crate) fn replace(session: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
+    let client = &session.client;
     let mut splices = Splices::default();
     for (range, with) in router::analyze::system_tables::undo_trigger_filter::replaced(
         client.database.name(),
         text,
         tokens,
-        s.worker.flavor.get(),
+        session.worker.flavor.get(),
     ) {
         splices.replace(range, with);
     }
     let server_id_tokens =
         router::parse::is_used_lock::compared_ids(text, tokens).unwrap_or_default();
-    let keeps_conditions =
-        !s.worker.flavor.get().mariadb || !router::analyze::stored_code::opens_tables(text, tokens);
+    let keeps_conditions = !session.worker.flavor.get().mariadb
+        || !router::analyze::stored_code::opens_tables(text, tokens);
     for (i, t) in tokens.iter().enumerate() {
         let called = |n: usize, op| {
             tokens
@@ -46,7 +46,7 @@ pub(crate) fn replace(s: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
                 client,
                 &text[t.range()],
                 is_call,
-                s.worker.flavor.get().mariadb,
+                session.worker.flavor.get().mariadb,
             ),
             _ => None,
         };

@@ -31,13 +31,13 @@ fn unsupported(only: &'static str) -> ExecError {
 }
 
 /// Returns true if the statement's hints must be applied to the session instead of passed through.
-pub(crate) fn needs_session(s: &Session, run: Run<'_>) -> bool {
+pub(crate) fn needs_session(session: &Session, run: Run<'_>) -> bool {
     match &run.plan.plan {
-        _ if s.worker.flavor.get().mariadb => false,
+        _ if session.worker.flavor.get().mariadb => false,
         Plan::Refuse(_) => false,
         // No variable affects the choice of shard.
         Plan::Query(f) => !matches!(
-            f.route(&run.route_context(s)),
+            f.route(&run.route_context(session)),
             Ok(Operator::One(_) | Operator::Any)
         ),
         _ => true,
@@ -46,7 +46,7 @@ pub(crate) fn needs_session(s: &Session, run: Run<'_>) -> bool {
 
 /// Sets the hinted variables on the session and passes the text without the hints to `execute`.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &[u8], Run<'_>) -> ExecResult,
 ) -> ExecResult {
@@ -65,20 +65,28 @@ pub(crate) async fn run(
         ));
     }
     let comment = &run.text[range.clone()];
-    let cached = s.worker.statement_variables.borrow().get(comment).cloned();
+    let cached = session
+        .worker
+        .statement_variables
+        .borrow()
+        .get(comment)
+        .cloned();
     let assigned = match cached {
         Some(assigned) => assigned,
-        None => evaluate_hints(s, comment, &hints, run).await?,
+        None => evaluate_hints(session, comment, &hints, run).await?,
     };
-    check_parsing(s, &assigned, run)?;
+    check_parsing(session, &assigned, run)?;
     let mut text = run.text.to_vec();
     blank_out(&mut text[range], &hints);
-    run_with_variables(s, &assigned, async |s| execute(s, &text, run).await).await
+    run_with_variables(session, &assigned, async |session| {
+        execute(session, &text, run).await
+    })
+    .await
 }
 
 /// Has a server evaluate the hinted values, on a connection separate from the session's.
 async fn evaluate_hints(
-    s: &mut Session,
+    session: &mut Session,
     comment: &[u8],
     hints: &[SetVar],
     run: Run<'_>,
@@ -89,26 +97,31 @@ async fn evaluate_hints(
             "variables other than insert_id and max_error_count",
         ));
     }
-    s.branches.release_idle();
-    let shard = any_shard(s, run.catalog);
-    let evaluating = run_on_shard(s, shard, async |conn| {
+    session.branches.release_idle();
+    let shard = any_shard(session, run.catalog);
+    let evaluating = run_on_shard(session, shard, async |conn| {
         hinted_variables(conn, &String::from_utf8_lossy(comment), &names).await
     });
     let refusal = || unsupported("hints that the server accepts without a warning");
     let assigned: Assigned = evaluating.await?.ok_or_else(refusal)?.into();
     // Not cacheable: a timestamp of 0 evaluates to the current time.
     if !names.iter().any(|n| n == "timestamp") {
-        cache_values(s, comment, &assigned);
+        cache_values(session, comment, &assigned);
     }
     Ok(assigned)
 }
 
 /// Refuses variables under which the text would parse differently than under the session's settings.
-fn check_parsing(s: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), ExecError> {
+fn check_parsing(session: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), ExecError> {
     let value = |name: &str| assigned.iter().find(|(n, _)| n == name).map(|(_, v)| v);
     if let Some(hinted) = value("sql_mode") {
-        let default = s.worker.shared.defaults().sql_mode().to_string();
-        let current = s.client.settings.all.get("sql_mode").unwrap_or(&default);
+        let default = session.worker.shared.defaults().sql_mode().to_string();
+        let current = session
+            .client
+            .settings
+            .all
+            .get("sql_mode")
+            .unwrap_or(&default);
         let differs = |mode: &&str| current.contains(mode) != hinted.contains(mode);
         if PARSER_MODES.iter().any(differs) {
             return Err(unsupported(

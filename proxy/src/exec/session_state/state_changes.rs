@@ -87,10 +87,10 @@ pub(crate) async fn sync_variables(
 
 /// Asks whether a connection's unknown state may include temporary tables. If not, the session can continue
 /// on another connection when the shard's primary changes.
-async fn check_temporary_tables(s: &mut Session, shard: ShardId) -> Result<(), ExecError> {
-    let branch = s.branches.held(shard)?;
+async fn check_temporary_tables(session: &mut Session, shard: ShardId) -> Result<(), ExecError> {
+    let branch = session.branches.held(shard)?;
     let is_settled = branch.has_only_variables || branch.pins.may_have_tables();
-    if s.worker.may_fail_over() && branch.lease.state_is_unknown() && !is_settled {
+    if session.worker.may_fail_over() && branch.lease.state_is_unknown() && !is_settled {
         branch.has_only_variables = !branch.conn()?.may_have_foreign_tables().await?;
     }
     Ok(())
@@ -98,36 +98,36 @@ async fn check_temporary_tables(s: &mut Session, shard: ShardId) -> Result<(), E
 
 /// Updates the session after routines that can have assigned only the statement's user variables.
 pub(crate) async fn after_routed_call(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     flags: StatementFlags,
 ) -> Result<(), ExecError> {
-    s.branches.held(shard)?.conn()?.mark_state_known();
+    session.branches.held(shard)?.conn()?.mark_state_known();
     if flags.reads_user_variables {
-        user_variables::sync_all(s, shard).await?;
+        user_variables::sync_all(session, shard).await?;
     }
     Ok(())
 }
 
 /// Updates the session after stored code may have changed the connection's state.
 pub(crate) async fn after_stored_code(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     may_run: bool,
 ) -> Result<(), ExecError> {
-    user_variables::sync_all(s, shard).await?;
+    user_variables::sync_all(session, shard).await?;
     if !may_run {
         return Ok(());
     }
-    let conn = s.branches.held(shard)?.conn()?;
+    let conn = session.branches.held(shard)?.conn()?;
     let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
     if may_hide && conn.has_unreported_changes().await? {
         conn.mark_state_unknown();
-        check_temporary_tables(s, shard).await?;
+        check_temporary_tables(session, shard).await?;
     }
     // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
     // and no server reports it.
-    let branch = s
+    let branch = session
         .branches
         .get(shard)
         .filter(|b| !b.open && !b.pins.locked_tables);
@@ -139,12 +139,12 @@ pub(crate) async fn after_stored_code(
 
 /// Returns the names of the system variables that may have changed.
 async fn changed_variables(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     state: &[u8],
 ) -> Result<Vec<String>, ExecError> {
-    let mariadb = s.worker.flavor.get().mariadb;
-    let conn = s.branches.held(shard)?.conn()?;
+    let mariadb = session.worker.flavor.get().mariadb;
+    let conn = session.branches.held(shard)?.conn()?;
     let reported = if state.is_empty() {
         conn.unreported_changes().await?
     } else {
@@ -153,7 +153,7 @@ async fn changed_variables(
     let entries = entries(&reported).map_err(|e| conn.broken(e))?;
     let mut names: Vec<String> = entries.iter().filter_map(variable).collect();
     if !conn.tracks_all_variables() {
-        let known = s.client.settings.plain.names();
+        let known = session.client.settings.plain.names();
         names.extend(known.filter(|n| *n != "names").map(str::to_string));
         names.extend(COMMON_VARIABLES.map(str::to_string));
         let transaction = if mariadb { "tx" } else { "transaction" };

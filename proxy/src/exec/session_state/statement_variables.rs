@@ -8,8 +8,8 @@ use crate::worker::text_caches::Assigned;
 const CACHE_ENTRIES_MAX: usize = 256;
 
 /// Caches the values that a server computed for a text. They must be the same for every session.
-pub(crate) fn cache_values(s: &Session, text: &[u8], assigned: &Assigned) {
-    let mut cache = s.worker.statement_variables.borrow_mut();
+pub(crate) fn cache_values(session: &Session, text: &[u8], assigned: &Assigned) {
+    let mut cache = session.worker.statement_variables.borrow_mut();
     if cache.len() >= CACHE_ENTRIES_MAX {
         cache.clear();
     }
@@ -18,23 +18,23 @@ pub(crate) fn cache_values(s: &Session, text: &[u8], assigned: &Assigned) {
 
 /// Runs a statement with the variables set on the session, and so on every shard that it uses.
 pub(crate) async fn run_with_variables<E: From<ExecError>>(
-    s: &mut Session,
+    session: &mut Session,
     assigned: &Assigned,
     statement: impl AsyncFnOnce(&mut Session) -> Result<Outcome, E>,
 ) -> Result<Outcome, E> {
-    let before = s.client.settings.all.clone();
+    let before = session.client.settings.all.clone();
     let mut with = (*before).clone();
     assigned
         .iter()
         .for_each(|(name, value)| with.set(name, value));
     check_supported(&with)?;
-    s.client.settings.put(&s.worker, with);
-    let done = Box::pin(statement(s)).await;
+    session.client.settings.put(&session.worker, with);
+    let done = Box::pin(statement(session)).await;
     // The statement may have changed other variables.
-    let mut after = (*s.client.settings.all).clone();
+    let mut after = (*session.client.settings.all).clone();
     for (name, _) in assigned.iter() {
         after.restore(name, &before);
     }
-    s.client.settings.put(&s.worker, after);
+    session.client.settings.put(&session.worker, after);
     done
 }

@@ -13,8 +13,8 @@ use sql::ddl::Ddl;
 const INTERRUPTED: [u16; 8] = [1037, 1041, 1053, 1290, 1317, 1927, 1969, 3024];
 
 /// Returns the shards on which the session may have temporary tables.
-pub(crate) fn owning_shards(s: &Session) -> Vec<ShardId> {
-    let all = s.branches.iter().filter(|b| b.pins.may_have_tables());
+pub(crate) fn owning_shards(session: &Session) -> Vec<ShardId> {
+    let all = session.branches.iter().filter(|b| b.pins.may_have_tables());
     all.map(|b| b.shard).collect()
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn existing_tables(ddl: &Ddl) -> Vec<&ObjectName> {
 /// Lets a user with write privileges alter temporary tables. Returns `refused` unless the statement affects
 /// only temporary tables and all of the session's are on one connection.
 pub(crate) async fn authorize_temporary(
-    s: &mut Session,
+    session: &mut Session,
     run: Run<'_>,
     refused: ExecError,
 ) -> Result<(), ExecError> {
@@ -43,7 +43,9 @@ pub(crate) async fn authorize_temporary(
         Plan::Ddl(d) => match &d.ddl {
             Ddl::CreateTable(_) => Vec::new(),
             // MySQL renames only permanent tables, and a later pair may name one that is no longer shadowed.
-            Ddl::RenameTable { pairs, .. } if pairs.len() > 1 || !s.worker.flavor.get().mariadb => {
+            Ddl::RenameTable { pairs, .. }
+                if pairs.len() > 1 || !session.worker.flavor.get().mariadb =>
+            {
                 Vec::new()
             }
             other => existing_tables(other),
@@ -51,14 +53,14 @@ pub(crate) async fn authorize_temporary(
         _ => Vec::new(),
     };
     let needed = run.plan.privileges.of_temporary_tables();
-    if tables.is_empty() || s.client.authorize(run.catalog, &needed).is_err() {
+    if tables.is_empty() || session.client.authorize(run.catalog, &needed).is_err() {
         return Err(refused);
     }
-    let [owner] = owning_shards(s)[..] else {
+    let [owner] = owning_shards(session)[..] else {
         return Err(refused);
     };
     for table in tables {
-        if definition(s, owner, table).await?.is_none() {
+        if definition(session, owner, table).await?.is_none() {
             return Err(refused);
         }
     }
@@ -67,21 +69,21 @@ pub(crate) async fn authorize_temporary(
 
 /// Returns a table's definition if it is a temporary table.
 pub(crate) async fn definition(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
-    s.acquire_to_read(shard, false).await?;
-    read_definition(s, shard, table).await
+    session.acquire_to_read(shard, false).await?;
+    read_definition(session, shard, table).await
 }
 
 /// Like [`definition`], but uses the connection in its current state. `table` must include its database.
 async fn read_definition(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
-    let conn = s.branches.held(shard)?.conn()?;
+    let conn = session.branches.held(shard)?.conn()?;
     match conn.table_definition(&table.quoted()).await {
         Ok(text) => Ok(
             schema::show_create::is_temporary_table(&text).then(|| schema::with_backticks(text))
@@ -91,24 +93,28 @@ async fn read_definition(
             Err(ExecError::Server(err))
         }
         Err(ShardError::Server { .. }) => Ok(None),
-        Err(e) => Err(s.branches.lost(shard, e).await),
+        Err(e) => Err(session.branches.lost(shard, e).await),
     }
 }
 
 /// Refuses a statement that would bypass a temporary table. A temporary table shadows the permanent table of
 /// the same name, even one created later, but only if all the statement's tables are on its shard.
-pub(crate) async fn check_shadowed(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    for owner in owning_shards(s) {
-        check_shadowed_on(s, owner, run).await?;
+pub(crate) async fn check_shadowed(session: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    for owner in owning_shards(session) {
+        check_shadowed_on(session, owner, run).await?;
     }
     Ok(())
 }
 
-async fn check_shadowed_on(s: &mut Session, owner: ShardId, run: Run<'_>) -> Result<(), ExecError> {
+async fn check_shadowed_on(
+    session: &mut Session,
+    owner: ShardId,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     let is_on_owner = |name: &TableName| {
         let table = run.catalog.table(&name.database, &name.table);
         table.is_some_and(
-            |t| matches!(t.placement, Placement::Single(s) | Placement::View(s) if s == owner),
+            |t| matches!(t.placement, Placement::Single(session) | Placement::View(session) if session == owner),
         )
     };
     if run.plan.tables.iter().all(is_on_owner) {
@@ -120,7 +126,7 @@ async fn check_shadowed_on(s: &mut Session, owner: ShardId, run: Run<'_>) -> Res
             name: name.table.clone(),
         };
         // This is only a check, so the shard must not join the transaction.
-        if read_definition(s, owner, &object).await?.is_some() {
+        if read_definition(session, owner, &object).await?.is_some() {
             return Err(DdlError::TemporaryTableShard.into());
         }
     }

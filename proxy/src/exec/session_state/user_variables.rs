@@ -24,13 +24,13 @@ pub(crate) fn names_in(run: Run<'_>) -> Vec<String> {
 
 /// Copies the named variables from the session's connection to a shard.
 pub(crate) async fn sync(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     names: &[String],
 ) -> Result<(), ExecError> {
-    let branch = s.branches.held(shard)?;
+    let branch = session.branches.held(shard)?;
     match user_variables_within(branch.conn()?, names, SETTINGS_BYTES_MAX).await {
-        Ok(Some(readings)) => store(s, shard, readings),
+        Ok(Some(readings)) => store(session, shard, readings),
         Ok(None) => {
             branch.pins.local_variables = true;
             Ok(())
@@ -38,7 +38,7 @@ pub(crate) async fn sync(
         Err(e) => {
             branch.lease.discard();
             // The client already has its response, and its next statement must not see the old values.
-            s.client.release = true;
+            session.client.release = true;
             Err(e.into())
         }
     }
@@ -67,18 +67,18 @@ pub(crate) async fn sync_from(
 }
 
 /// Copies all user variables, since stored code may have assigned any of them.
-pub(crate) async fn sync_all(s: &mut Session, shard: ShardId) -> Result<(), ExecError> {
-    let mariadb = s.worker.flavor.get().mariadb;
-    let branch = s.branches.held(shard)?;
+pub(crate) async fn sync_all(session: &mut Session, shard: ShardId) -> Result<(), ExecError> {
+    let mariadb = session.worker.flavor.get().mariadb;
+    let branch = session.branches.held(shard)?;
     let conn = branch.conn()?;
     match conn.user_variable_names(mariadb).await {
-        Ok(Some(names)) => sync(s, shard, &names).await,
+        Ok(Some(names)) => sync(session, shard, &names).await,
         // The server cannot list the variables, so only this connection has them.
         Ok(None) | Err(ShardError::Server { .. }) => {
             branch.pins.local_variables = true;
             Ok(())
         }
-        Err(e) => Err(s.branches.abort(e).await),
+        Err(e) => Err(session.branches.abort(e).await),
     }
 }
 

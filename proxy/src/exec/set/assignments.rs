@@ -44,21 +44,30 @@ pub(super) fn is_tracking_variable(name: &str) -> bool {
 
 impl ServerSet {
     /// Builds the SET from all assignments except those that the proxy handles itself.
-    pub(super) fn of(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<Self, ExecError> {
+    pub(super) fn of(
+        session: &Session,
+        list: &[Assignment],
+        run: Run<'_>,
+    ) -> Result<Self, ExecError> {
         let mut out = Self::default();
         for a in list {
-            let value = value_text(s, a, run)?;
+            let value = value_text(session, a, run)?;
             if a.kind == SetValueKind::Expression {
                 out.expressions.push(value.clone());
-                out.note_assigned(&value, &s.lex(&value)?);
+                out.note_assigned(&value, &session.lex(&value)?);
             }
-            out.add(s, a, &value)?;
+            out.add(session, a, &value)?;
         }
         Ok(out)
     }
 
-    fn add(&mut self, s: &Session, a: &Assignment, value: &[u8]) -> Result<(), ExecError> {
-        match &a.target {
+    fn add(
+        &mut self,
+        session: &Session,
+        assignment: &Assignment,
+        value: &[u8],
+    ) -> Result<(), ExecError> {
+        match &assignment.target {
             SetTarget::UserVariable(name) => {
                 self.put(&format!("@{} = ", quote_name(name)), value);
                 self.user.push(name.clone());
@@ -70,7 +79,7 @@ impl ServerSet {
                     return Err(SettingError::IntegerOnly { variable }.into());
                 }
                 self.put(&format!("SESSION {} = ", quote_name(name)), value);
-                self.note_system(name, a.kind, value);
+                self.note_system(name, assignment.kind, value);
             }
             SetTarget::Names { charset, collation } => {
                 // A server truncates such a name at a NUL.
@@ -92,7 +101,7 @@ impl ServerSet {
                 isolation,
                 read_only,
                 ..
-            } => self.add_transaction(s, isolation.as_deref(), *read_only),
+            } => self.add_transaction(session, isolation.as_deref(), *read_only),
         }
         Ok(())
     }
@@ -111,8 +120,13 @@ impl ServerSet {
     }
 
     /// Adds SET SESSION TRANSACTION as the equivalent variable assignments.
-    fn add_transaction(&mut self, s: &Session, isolation: Option<&str>, read_only: Option<bool>) {
-        let prefix = if s.worker.flavor.get().mariadb {
+    fn add_transaction(
+        &mut self,
+        session: &Session,
+        isolation: Option<&str>,
+        read_only: Option<bool>,
+    ) {
+        let prefix = if session.worker.flavor.get().mariadb {
             "tx"
         } else {
             "transaction"
@@ -165,16 +179,20 @@ impl ServerSet {
 }
 
 /// Returns the text of a value as it is sent to a server.
-pub(super) fn value_text(s: &Session, a: &Assignment, run: Run<'_>) -> Result<Vec<u8>, ExecError> {
-    let text = if run.lexed.version_comment && a.kind == SetValueKind::Expression {
+pub(super) fn value_text(
+    session: &Session,
+    assignment: &Assignment,
+    run: Run<'_>,
+) -> Result<Vec<u8>, ExecError> {
+    let text = if run.lexed.version_comment && assignment.kind == SetValueKind::Expression {
         without_version_delimiters(run.text, &run.lexed.tokens)
     } else {
         run.text.into()
     };
-    let value = text.get(a.value.clone()).unwrap_or_default();
-    if a.kind != SetValueKind::Expression || !run.plan.flags.uses_session_values() {
+    let value = text.get(assignment.value.clone()).unwrap_or_default();
+    if assignment.kind != SetValueKind::Expression || !run.plan.flags.uses_session_values() {
         return Ok(value.to_vec());
     }
-    let lexed = s.lex(value)?;
-    Ok(session_functions::replace(s, value, &lexed.tokens))
+    let lexed = session.lex(value)?;
+    Ok(session_functions::replace(session, value, &lexed.tokens))
 }

@@ -18,17 +18,17 @@ fn is_autocommit(a: &Assignment) -> bool {
 
 /// Returns the `autocommit` value that a SET requests, if any. The last assignment wins.
 pub(super) async fn requested(
-    s: &mut Session,
+    session: &mut Session,
     list: &[Assignment],
     run: Run<'_>,
 ) -> Result<Option<bool>, ExecError> {
     let mut wanted = None;
     for a in list.iter().filter(|a| is_autocommit(a)) {
-        let value = value_text(s, a, run)?;
+        let value = value_text(session, a, run)?;
         wanted = Some(match (a.kind, parse_boolean(&value)) {
             (SetValueKind::Default, _) => true,
             (_, Some(on)) => on,
-            _ => evaluate(s, a.kind, value, run).await?,
+            _ => evaluate(session, a.kind, value, run).await?,
         });
     }
     Ok(wanted)
@@ -36,7 +36,7 @@ pub(super) async fn requested(
 
 /// Has a server evaluate a value as a boolean.
 async fn evaluate(
-    s: &mut Session,
+    session: &mut Session,
     kind: SetValueKind,
     value: Vec<u8>,
     run: Run<'_>,
@@ -49,7 +49,7 @@ async fn evaluate(
     if kind == SetValueKind::Expression {
         set.expressions.push(value);
     }
-    let done = read_back::run(s, &set, run).await;
+    let done = read_back::run(session, &set, run).await;
     let done = done.map_err(|stop| match stop {
         ExecError::Server(mut err) => {
             err.message = err.message.replace(PROBE_VARIABLE, NAME);
@@ -58,14 +58,14 @@ async fn evaluate(
         other => other,
     })?;
     // Restore the connection's previous value.
-    let before = s
+    let before = session
         .client
         .settings
         .all
         .get(PROBE_VARIABLE)
         .unwrap_or("DEFAULT");
     let back = format!("{PROBE_VARIABLE} = {before}");
-    let conn = s.branches.held(done.shard)?.conn()?;
+    let conn = session.branches.held(done.shard)?.conn()?;
     conn.set_session(&back).await?;
     conn.mark_state_known();
     Ok(done.system.first().is_some_and(|(_, value)| value == "1"))
@@ -82,13 +82,13 @@ fn parse_boolean(value: &[u8]) -> Option<bool> {
 }
 
 /// Turns autocommit on or off.
-pub(super) async fn apply(s: &mut Session, on: bool) -> Result<(), ExecError> {
-    if on && !s.client.settings.autocommit {
+pub(super) async fn apply(session: &mut Session, on: bool) -> Result<(), ExecError> {
+    if on && !session.client.settings.autocommit {
         // As on a single server, turning it on commits the open transaction.
-        control::commit_all(s).await?;
+        control::commit_all(session).await?;
     }
     let value = if on { "DEFAULT" } else { "0" };
-    store_settings(s, &[(NAME.to_string(), value.to_string())])
+    store_settings(session, &[(NAME.to_string(), value.to_string())])
 }
 
 #[cfg(test)]

@@ -12,7 +12,11 @@ use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget};
 
 /// Returns true if the SET assigns only user variables and no single shard can compute the values.
-pub(super) fn applies(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<bool, ExecError> {
+pub(super) fn applies(
+    session: &Session,
+    list: &[Assignment],
+    run: Run<'_>,
+) -> Result<bool, ExecError> {
     let reads = run.has_word(b"SELECT");
     let users = list
         .iter()
@@ -20,13 +24,13 @@ pub(super) fn applies(s: &Session, list: &[Assignment], run: Run<'_>) -> Result<
     if !reads || !users || run.bound.is_some_and(|b| !b.refs.is_empty()) {
         return Ok(false);
     }
-    let set = ServerSet::of(s, list, run)?;
-    Ok(shard_for(s, &set)?.is_none())
+    let set = ServerSet::of(session, list, run)?;
+    Ok(shard_for(session, &set)?.is_none())
 }
 
 /// Reads all values, then assigns them.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     list: &[Assignment],
     run: Run<'_>,
 ) -> Result<(), ExecError> {
@@ -47,14 +51,14 @@ pub(super) async fn run(
     text.extend_from_slice(format!("INTO {} FROM (SELECT ", into.join(", ")).as_bytes());
     text.extend_from_slice(&values.join(&b", "[..]));
     text.extend_from_slice(b" LIMIT 1) AS read_first");
-    if s.branches.in_transaction() || !s.client.settings.autocommit {
+    if session.branches.in_transaction() || !session.client.settings.autocommit {
         // As in every statement except SELECT, a server reads the latest rows and locks them.
-        text = with_shared_subqueries(&text, &s.lex(&text)?.tokens);
+        text = with_shared_subqueries(&text, &session.lex(&text)?.tokens);
     }
-    let query = PlannedText::new(s, run.catalog, &text)?;
+    let query = PlannedText::new(session, run.catalog, &text)?;
     let inner = query.in_place_of(Run { bound: None, ..run });
-    let done = Box::pin(statement::run(s, inner.with_sink(&DiscardSink))).await;
+    let done = Box::pin(statement::run(session, inner.with_sink(&DiscardSink))).await;
     let outcome = done?.into_result()?;
-    s.client.last.insert_id = outcome.insert_id.unwrap_or(s.client.last.insert_id);
+    session.client.last.insert_id = outcome.insert_id.unwrap_or(session.client.last.insert_id);
     Ok(())
 }

@@ -18,7 +18,7 @@ const CACHED_SETTINGS_BYTES_MAX: usize = 1024;
 
 /// Runs the SET and stores the values that the server reports in the session.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     list: &[Assignment],
     run: Run<'_>,
 ) -> Result<Conditions, ExecError> {
@@ -30,16 +30,16 @@ pub(super) async fn run(
         {
             tracked.push((
                 name,
-                session_tracking::normalize(name, &evaluate_value(s, a, run).await?)?,
+                session_tracking::normalize(name, &evaluate_value(session, a, run).await?)?,
             ));
         }
     }
     let mut settings = None;
-    let set = ServerSet::of(s, list, run)?;
+    let set = ServerSet::of(session, list, run)?;
     let mut conditions = Conditions::Unchanged;
     if !set.assignments.is_empty() {
-        let before = s.client.settings.all.clone();
-        let is_sure = !s
+        let before = session.client.settings.all.clone();
+        let is_sure = !session
             .branches
             .iter()
             .any(|b| b.pins.stored_code || b.pins.stored_variables);
@@ -48,30 +48,34 @@ pub(super) async fn run(
             && !depends_on_database(&set.assignments)
             && set.assignments.len() <= CACHED_TEXT_BYTES_MAX
             && before.bytes() <= CACHED_SETTINGS_BYTES_MAX;
-        if constant && let Some(after) = s.worker.texts.cached_set(&before, &set.assignments) {
+        if constant && let Some(after) = session.worker.texts.cached_set(&before, &set.assignments)
+        {
             settings = Some((*after).clone());
         } else {
-            let done = read_back::run(s, &set, run).await?;
+            let done = read_back::run(session, &set, run).await?;
             let quiet = done.warnings.count() == 0;
-            let after = adopt(s, &set, &done).await?;
+            let after = adopt(session, &set, &done).await?;
             if !quiet {
                 conditions = done.warnings.into();
             }
             if constant && quiet && !sets_insert_id(&set) {
-                let after = s.worker.intern(after.clone());
-                s.worker.texts.cache_set(before, &set.assignments, after);
+                let after = session.worker.intern(after.clone());
+                session
+                    .worker
+                    .texts
+                    .cache_set(before, &set.assignments, after);
             }
             settings = Some(after);
         }
     }
-    let mut settings = settings.unwrap_or_else(|| (*s.client.settings.all).clone());
+    let mut settings = settings.unwrap_or_else(|| (*session.client.settings.all).clone());
     for (name, value) in &tracked {
         settings.set(name, value);
     }
     check_size(&settings)?;
-    transaction_characteristics::take_next(s, list, &mut settings)?;
-    transaction_characteristics::preserve(s, &settings, run).await?;
-    s.client.settings.put(&s.worker, settings);
+    transaction_characteristics::take_next(session, list, &mut settings)?;
+    transaction_characteristics::preserve(session, &settings, run).await?;
+    session.client.settings.put(&session.worker, settings);
     Ok(conditions)
 }
 
@@ -90,11 +94,11 @@ fn sets_insert_id(set: &ServerSet) -> bool {
 /// Returns the session's settings updated with the values read back, which the connection already has.
 /// Settings that the proxy cannot support are reverted on the connection and refused.
 async fn adopt(
-    s: &mut Session,
+    session: &mut Session,
     set: &ServerSet,
     done: &read_back::SetResult,
 ) -> Result<Settings, ExecError> {
-    let before = s.client.settings.all.clone();
+    let before = session.client.settings.all.clone();
     let mut after = (*before).clone();
     if let Some((charset, collation)) = &set.names {
         after.set_names(charset, collation.as_deref());
@@ -104,8 +108,8 @@ async fn adopt(
     let readings = done.system.iter().chain(&done.user).chain(written);
     readings.for_each(|(name, value)| after.set(name, value));
     let allowed = check_supported(&after).and_then(|()| check_size(&after));
-    let conn = s.branches.held(done.shard)?.conn()?;
-    let now = s.worker.intern(after.clone());
+    let conn = session.branches.held(done.shard)?.conn()?;
+    let now = session.worker.intern(after.clone());
     conn.settings = now;
     conn.restore_wait_timeout(&set.system).await?;
     if let Err(stop) = allowed {
@@ -143,12 +147,12 @@ fn is_plain(value: &[u8]) -> bool {
 
 /// Evaluates the value of a variable that is never set on a shard.
 async fn evaluate_value(
-    s: &mut Session,
-    a: &Assignment,
+    session: &mut Session,
+    assignment: &Assignment,
     run: Run<'_>,
 ) -> Result<String, ExecError> {
-    let value = value_text(s, a, run)?;
-    if a.kind != SetValueKind::Expression && is_plain(&value) {
+    let value = value_text(session, assignment, run)?;
+    if assignment.kind != SetValueKind::Expression && is_plain(&value) {
         return Ok(literal_of(&String::from_utf8_lossy(&value)));
     }
     const SCRATCH: &str = "shardwright_value";
@@ -159,8 +163,8 @@ async fn evaluate_value(
         expressions: vec![value],
         ..Default::default()
     };
-    let done = read_back::run(s, &set, run).await?;
-    let conn = s.branches.held(done.shard)?.conn()?;
+    let done = read_back::run(session, &set, run).await?;
+    let conn = session.branches.held(done.shard)?.conn()?;
     conn.clear_user_variable(SCRATCH).await?;
     let read = done.user.into_iter().next().map(|(_, literal)| literal);
     let value = read.filter(|literal| !is_null_literal(literal));

@@ -31,13 +31,17 @@ pub(super) fn sets_proxy_variable(list: &[Assignment]) -> bool {
 }
 
 /// Sets a proxy variable. It must be the only assignment, since a server might refuse the others.
-pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<(), ExecError> {
+pub(super) fn run(
+    session: &mut Session,
+    list: &[Assignment],
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     let name = list.iter().find_map(proxy_variable).unwrap_or_default();
     let variable = name.to_string();
     let [only] = list else {
         return Err(SettingError::MixedProxyVariable { variable }.into());
     };
-    if s.branches.in_transaction() && name != PLAN {
+    if session.branches.in_transaction() && name != PLAN {
         return Err(SettingError::InTransaction.into());
     }
     let text = run.text.get(only.value.clone()).unwrap_or_default();
@@ -50,43 +54,43 @@ pub(super) fn run(s: &mut Session, list: &[Assignment], run: Run<'_>) -> Result<
         allowed,
     };
     match name {
-        MODE if is_default => s.client.transactions.mode = None,
+        MODE if is_default => session.client.transactions.mode = None,
         MODE => {
             let mode = TransactionMode::named(&value);
             let mode =
                 mode.ok_or_else(|| invalid("auto, xa, compensating, single or best_effort"))?;
             if mode == TransactionMode::Xa
-                && let Some(shard) = s.worker.shared.xa_risk()
+                && let Some(shard) = session.worker.shared.xa_risk()
             {
                 return Err(TransactionError::XaUnsafe { shard }.into());
             }
-            s.client.transactions.mode = Some(mode);
+            session.client.transactions.mode = Some(mode);
         }
-        READS if is_default => s.client.reads.of_session = None,
+        READS if is_default => session.client.reads.of_session = None,
         READS => {
             let chosen = ReadPreference::named(value.as_bytes())
                 .ok_or_else(|| invalid("primary, replica or any"))?;
-            s.client.reads.of_session = Some(chosen);
+            session.client.reads.of_session = Some(chosen);
         }
-        PLAN if is_default => s.client.plan_mode = PlanMode::default(),
+        PLAN if is_default => session.client.plan_mode = PlanMode::default(),
         PLAN => {
             let mode =
                 PlanMode::named(&value).ok_or_else(|| invalid("auto, gather or broadcast"))?;
-            s.client.plan_mode = mode;
+            session.client.plan_mode = mode;
         }
         ONLINE_DDL => {
-            s.client.online_ddl = match &*value.to_lowercase() {
+            session.client.online_ddl = match &*value.to_lowercase() {
                 "auto" | "default" => OnlineDdlMode::Auto,
                 "postpone" => OnlineDdlMode::Postpone,
                 _ => return Err(invalid("auto or postpone").into()),
             }
         }
         CONSISTENT if is_default => {
-            s.client.transactions.consistent_read = ConsistentRead::default()
+            session.client.transactions.consistent_read = ConsistentRead::default()
         }
         CONSISTENT => {
             let chosen = ConsistentRead::named(&value).ok_or_else(|| invalid("AUTO, ON or OFF"))?;
-            s.client.transactions.consistent_read = chosen;
+            session.client.transactions.consistent_read = chosen;
         }
         _ => return Err(SettingError::UnknownProxyVariable { variable }.into()),
     }

@@ -29,53 +29,55 @@ pub(super) struct SetResult {
 /// Runs the SET on a connection with the session's settings, and reads back every variable that it names. A
 /// SET that the server refuses changes no setting.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     set: &ServerSet,
     run: Run<'_>,
 ) -> Result<SetResult, ExecError> {
     let flags = run.plan.flags;
-    let shard = shard_for(s, set)?.ok_or(SettingError::CrossShardSet)?;
-    let branch = s
+    let shard = shard_for(session, set)?.ok_or(SettingError::CrossShardSet)?;
+    let branch = session
         .branches
-        .acquire(&s.worker, &s.client, shard, true)
+        .acquire(&session.worker, &session.client, shard, true)
         .await?;
     if flags.named_locks {
         branch.pins.named_locks = true;
     }
     if flags.last_insert_id {
-        branch.conn()?.plan_last_insert_id(s.client.last.insert_id);
+        branch
+            .conn()?
+            .plan_last_insert_id(session.client.last.insert_id);
     }
     // The SET may wait for a lock, or sleep.
     let work =
         async |conn: &mut ServerConn| exchange(conn, shard, set, flags.sets_last_insert_id).await;
-    match leased::run_command(s, shard, work).await {
+    match leased::run_command(session, shard, work).await {
         Ok((Ok(done), id)) => {
-            s.client.last.insert_id = id.unwrap_or(s.client.last.insert_id);
+            session.client.last.insert_id = id.unwrap_or(session.client.last.insert_id);
             if flags.stored_code {
-                s.branches.held(shard)?.conn()?.note_possible_locks();
+                session.branches.held(shard)?.conn()?.note_possible_locks();
                 // A stored function may have set other variables too.
-                state_changes::sync_variables(s, shard, &done.state).await?;
-                user_variables::sync_all(s, shard).await?;
+                state_changes::sync_variables(session, shard, &done.state).await?;
+                user_variables::sync_all(session, shard).await?;
             }
             Ok(done)
         }
         Ok((Err(err), _)) => {
             // All values are evaluated before any is refused.
             if flags.stored_code {
-                state_changes::sync_variables(s, shard, &[]).await?;
-                user_variables::sync_all(s, shard).await?;
+                state_changes::sync_variables(session, shard, &[]).await?;
+                user_variables::sync_all(session, shard).await?;
             } else if !set.user.is_empty() {
-                user_variables::sync(s, shard, &set.user).await?;
+                user_variables::sync(session, shard, &set.user).await?;
             }
-            let branch = s.branches.held(shard)?;
+            let branch = session.branches.held(shard)?;
             if branch.pins.is_empty() && !branch.open {
                 // Part of the SET may have taken effect.
                 branch.lease.discard();
             }
-            s.check_after_error(&[shard]).await;
+            session.check_after_error(&[shard]).await;
             Err(ExecError::Server(err))
         }
-        Err(e) => Err(s.branches.abort(e).await),
+        Err(e) => Err(session.branches.abort(e).await),
     }
 }
 
@@ -125,28 +127,36 @@ fn is_insert_id(name: &str) -> bool {
 }
 
 /// Returns a shard that the session is connected to, or else an available one.
-pub(super) fn connected_shard(s: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
-    match s.branches.iter().next() {
+pub(super) fn connected_shard(session: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
+    match session.branches.iter().next() {
         Some(branch) => Ok(branch.shard),
-        None => Ok(or_any_available(s, catalog, default_shard(s, catalog)?)),
+        None => Ok(or_any_available(
+            session,
+            catalog,
+            default_shard(session, catalog)?,
+        )),
     }
 }
 
 /// Returns a shard that can evaluate the values: the one with the tables they read, or one that the session
 /// is connected to. `None` if no single shard has all the rows.
-pub(super) fn shard_for(s: &Session, set: &ServerSet) -> Result<Option<ShardId>, ExecError> {
-    let catalog = s.worker.catalog();
+pub(super) fn shard_for(session: &Session, set: &ServerSet) -> Result<Option<ShardId>, ExecError> {
+    let catalog = session.worker.catalog();
     if set.expressions.is_empty() {
-        return connected_shard(s, &catalog).map(Some);
+        return connected_shard(session, &catalog).map(Some);
     }
     let mut select = b"SELECT ".to_vec();
     select.extend_from_slice(&set.expressions.join(&b", "[..]));
-    let lexed = s.lex(&select)?;
-    let planned = PlannedStatement::of(s.client.plan_context(&s.worker, &catalog), &select, &lexed);
-    s.client.authorize(&catalog, &planned.privileges)?;
-    let args = s
+    let lexed = session.lex(&select)?;
+    let planned = PlannedStatement::of(
+        session.client.plan_context(&session.worker, &catalog),
+        &select,
+        &lexed,
+    );
+    session.client.authorize(&catalog, &planned.privileges)?;
+    let args = session
         .client
-        .args(&s.worker.text_keys, &select, &lexed.tokens, &[]);
+        .args(&session.worker.text_keys, &select, &lexed.tokens, &[]);
     let operator = match &planned.plan {
         Plan::Query(f) if !f.schema_edits(&catalog, &args).is_empty() => return Ok(None),
         Plan::Query(f) => f.route(&RouteContext {
@@ -160,10 +170,10 @@ pub(super) fn shard_for(s: &Session, set: &ServerSet) -> Result<Option<ShardId>,
     };
     match (operator, &planned.plan) {
         (Operator::One(shard), Plan::Query(f)) if f.tables.is_empty() => {
-            Ok(Some(shard_without_tables(s, &catalog, f, shard)))
+            Ok(Some(shard_without_tables(session, &catalog, f, shard)))
         }
         (Operator::One(shard), _) => Ok(Some(shard)),
-        (Operator::Any, _) => Ok(Some(any_shard(s, &catalog))),
+        (Operator::Any, _) => Ok(Some(any_shard(session, &catalog))),
         _ => Ok(None),
     }
 }

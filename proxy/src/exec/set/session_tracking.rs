@@ -97,8 +97,8 @@ pub(super) async fn report(
 }
 
 /// Returns the system variables that an assignment sets.
-fn assigned(a: &Assignment, mariadb: bool) -> Vec<String> {
-    match &a.target {
+fn assigned(assignment: &Assignment, mariadb: bool) -> Vec<String> {
+    match &assignment.target {
         SetTarget::Names { .. } | SetTarget::CharacterSet(_) => {
             CHARACTER_SETS.map(String::from).into()
         }
@@ -120,14 +120,17 @@ fn assigned(a: &Assignment, mariadb: bool) -> Vec<String> {
 
 /// Fetches variables with their values as a server displays them (`ON`, not 1).
 async fn shown_values(
-    s: &mut Session,
+    session: &mut Session,
     names: &[String],
     run: Run<'_>,
 ) -> Result<Vec<(String, String)>, ExecError> {
-    let held = s.branches.iter().next().map(|b| b.shard);
-    let shard = held.unwrap_or_else(|| any_shard(s, run.catalog));
-    let raw = s.client.settings.mode.no_backslash_escapes;
-    leased::ask(s, shard, async |c| c.shown_variables(names, raw).await).await
+    let held = session.branches.iter().next().map(|b| b.shard);
+    let shard = held.unwrap_or_else(|| any_shard(session, run.catalog));
+    let raw = session.client.settings.mode.no_backslash_escapes;
+    leased::ask(session, shard, async |c| {
+        c.shown_variables(names, raw).await
+    })
+    .await
 }
 
 fn value_of(settings: &SessionSettings, name: &str) -> Option<String> {

@@ -23,11 +23,11 @@ fn characteristic(a: &Assignment) -> Option<&str> {
 /// Moves values meant for the next transaction only out of the new settings. A session-level value overrides
 /// an earlier one for the next transaction.
 pub(super) fn take_next(
-    s: &mut Session,
+    session: &mut Session,
     list: &[Assignment],
     after: &mut Settings,
 ) -> Result<(), ExecError> {
-    if s.branches.in_transaction() {
+    if session.branches.in_transaction() {
         let is_for_next = |a: &Assignment| a.is_unscoped && characteristic(a).is_some();
         return if list.iter().any(is_for_next) {
             Err(SettingError::InTransaction.into())
@@ -35,7 +35,7 @@ pub(super) fn take_next(
             Ok(())
         };
     }
-    let mut next = s.branches.next.take().unwrap_or_default();
+    let mut next = session.branches.next.take().unwrap_or_default();
     let set = after.clone();
     for a in list {
         if let SetTarget::Transaction {
@@ -57,10 +57,10 @@ pub(super) fn take_next(
             next.read_only = value.map(is_on)
         }
         if a.is_unscoped {
-            after.restore(name, &s.client.settings.all);
+            after.restore(name, &session.client.settings.all);
         }
     }
-    s.branches.next = Some(next).filter(|next| *next != Default::default());
+    session.branches.next = Some(next).filter(|next| *next != Default::default());
     Ok(())
 }
 
@@ -71,23 +71,23 @@ fn level_of(value: &str) -> String {
 
 /// Records the open transaction's characteristics before the session's settings change.
 pub(super) async fn preserve(
-    s: &mut Session,
+    session: &mut Session,
     after: &Settings,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
-    if !s.branches.in_transaction() {
+    if !session.branches.in_transaction() {
         return Ok(());
     }
-    let before = s.client.settings.all.clone();
+    let before = session.client.settings.all.clone();
     let changed = |names: [&'static str; 2]| {
         let mut names = names.into_iter();
         names.find(|n| before.get(n) != after.get(n))
     };
-    let mut next = s.branches.next.clone().unwrap_or_default();
+    let mut next = session.branches.next.clone().unwrap_or_default();
     if let Some(name) = changed(ISOLATION).filter(|_| next.isolation.is_none()) {
         let level = match before.get(name) {
             Some(level) => level.to_string(),
-            None => global_value(s, name, run).await?,
+            None => global_value(session, name, run).await?,
         };
         next.isolation = Some(level_of(&level));
     }
@@ -95,13 +95,20 @@ pub(super) async fn preserve(
         next.read_only = Some(before.get(name).is_some_and(is_on));
     }
     if next != Default::default() {
-        s.branches.next = Some(next);
+        session.branches.next = Some(next);
     }
     Ok(())
 }
 
 /// Reads a variable's global value, which new sessions start with.
-async fn global_value(s: &mut Session, name: &str, run: Run<'_>) -> Result<String, ExecError> {
-    let shard = super::read_back::connected_shard(s, run.catalog)?;
-    leased::ask(s, shard, async |conn| conn.global_variable(name).await).await
+async fn global_value(
+    session: &mut Session,
+    name: &str,
+    run: Run<'_>,
+) -> Result<String, ExecError> {
+    let shard = super::read_back::connected_shard(session, run.catalog)?;
+    leased::ask(session, shard, async |conn| {
+        conn.global_variable(name).await
+    })
+    .await
 }

@@ -29,10 +29,10 @@ pub(crate) struct SinkWriter<'a> {
 }
 
 impl<'a> SinkWriter<'a> {
-    pub(crate) fn new(s: &Session, run: Run<'a>) -> Self {
+    pub(crate) fn new(session: &Session, run: Run<'a>) -> Self {
         Self {
             sink: run.sink,
-            status: s.status() | run.more,
+            status: session.status() | run.more,
             progress: Cell::new(Progress::NotBegun),
             rows: Cell::new(0),
             bytes: Cell::new(0),
@@ -85,9 +85,9 @@ impl<'a> SinkWriter<'a> {
         }
     }
 
-    pub(crate) fn end(self, s: &mut Session, warnings: u16) {
+    pub(crate) fn end(self, session: &mut Session, warnings: u16) {
         // The read may have opened the transaction.
-        let status = self.status | (s.status() & SERVER_STATUS_IN_TRANS);
-        self.sink.end(&mut s.io, RowsEnd { warnings, status });
+        let status = self.status | (session.status() & SERVER_STATUS_IN_TRANS);
+        self.sink.end(&mut session.io, RowsEnd { warnings, status });
     }
 }

@@ -12,23 +12,23 @@ use router::plan::utility::listing;
 use sql::ident::quote_string;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.
-pub(crate) fn rewrite_query(s: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
-    let raw = s.client.settings.mode.no_backslash_escapes;
+pub(crate) fn rewrite_query(session: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
+    let raw = session.client.settings.mode.no_backslash_escapes;
     let substitution = |name: &AccountTable| Substitution {
         tokens: name.tokens.clone(),
         name: name.table.name(),
         role: name.role,
-        rows: rows_query(s, run.catalog, name.table, raw),
+        rows: rows_query(session, run.catalog, name.table, raw),
     };
     substitute_tables(names.iter().map(substitution).collect(), run)
 }
 
 /// Returns the rows of a table of `information_schema`, which shows other accounts only to a user who may
 /// read the grant tables.
-fn privilege_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
-    let own = s.client.user.account();
-    let from_config = &s.worker.shared.users;
-    let grants = s.client.privileges(catalog).unwrap_or_default();
+fn privilege_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
+    let own = session.client.user.account();
+    let from_config = &session.worker.shared.users;
+    let grants = session.client.privileges(catalog).unwrap_or_default();
     let sees_all = grants.on_database("mysql").has(Privilege::Select);
     let superusers = from_config.config_user_names();
     let superusers = superusers.map(|name| (UserName::new(name, None), Grants::everything()));
@@ -43,9 +43,9 @@ fn privilege_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
 }
 
 /// Returns the rows of a table of the `mysql` schema.
-fn grant_table_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
+fn grant_table_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
     let mut rows = Vec::new();
-    let from_config = &s.worker.shared.users;
+    let from_config = &session.worker.shared.users;
     if table == Accounts::Users {
         let all = PrivilegeSet::ALL.with(Privilege::GrantOption.into());
         rows.extend(
@@ -89,12 +89,12 @@ fn grant_table_rows(s: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row>
 }
 
 /// Builds a query that returns the rows of an account table.
-fn rows_query(s: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
+fn rows_query(session: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
     let lists_privileges = Accounts::OF_INFORMATION_SCHEMA.contains(&table);
     let rows = if lists_privileges {
-        privilege_rows(s, catalog, table)
+        privilege_rows(session, catalog, table)
     } else {
-        grant_table_rows(s, catalog, table)
+        grant_table_rows(session, catalog, table)
     };
     let query = |row: Row| {
         listing::row(Vec::from_iter(row.into_iter().map(|(n, v)| {

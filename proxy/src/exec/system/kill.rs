@@ -7,24 +7,24 @@ use peers::call::{KillOutcome, KillRequest};
 use peers::{PeerOutcome, PeerReplies};
 
 /// Kills a statement (`query`) or a whole session, on whichever proxy serves it.
-pub(crate) async fn kill(s: &mut Session, id: u64, query: bool) -> Result<(), ExecError> {
+pub(crate) async fn kill(session: &mut Session, id: u64, query: bool) -> Result<(), ExecError> {
     let unknown = || ExecError::from(SessionError::UnknownThread { id });
     let short = u32::try_from(id).map_err(|_| unknown())?;
-    if short == s.client.info.id && query {
+    if short == session.client.info.id && query {
         return Err(SessionError::Interrupted.into());
     }
     let kill = KillRequest {
         id: short,
         query,
-        by: s.client.kill_scope(&s.worker.catalog())?,
+        by: session.client.kill_scope(&session.worker.catalog())?,
     };
-    let shared = s.worker.shared.clone();
+    let shared = session.worker.shared.clone();
     let number = number_of(short);
     let own = shared.peers.me().registered().number;
     let killed = match shared.kill(&kill) {
         KillOutcome::Unknown if number != 0 && number != own => {
             let replies = shared.peers.call_by_number(number, kill);
-            remote_result(id, s.cancellable(replies).await?)?
+            remote_result(id, session.cancellable(replies).await?)?
         }
         local => local,
     };

@@ -6,12 +6,12 @@ use peers::{PeerReplies, Rpc};
 
 /// Calls all proxies, and adds a warning for each one whose rows are missing.
 pub(super) async fn ask_proxies<A: Rpc>(
-    s: &mut Session,
+    session: &mut Session,
     request: A,
     warnings: &mut Diagnostics,
 ) -> Result<PeerReplies<A::Reply>, ExecError> {
-    let peers = s.worker.shared.peers.clone();
-    let replies = s.cancellable(peers.call_all(request)).await?;
+    let peers = session.worker.shared.peers.clone();
+    let replies = session.cancellable(peers.call_all(request)).await?;
     for text in replies.warnings("rows") {
         warnings.add_warning(text);
     }

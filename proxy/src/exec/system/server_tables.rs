@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 /// Returns the query with each table replaced by its rows, and adds the warnings for the client.
 pub(crate) async fn rewrite_query(
-    s: &mut Session,
+    session: &mut Session,
     names: &[ServerTableName],
     run: Run<'_>,
     warnings: &mut Diagnostics,
@@ -32,7 +32,7 @@ pub(crate) async fn rewrite_query(
     for (name, table) in names.iter().zip(&tables) {
         let qualified = TableName::new(name.table.schema(), table);
         if !queries.contains_key(&qualified) {
-            let query = table_query(s, name.table, &qualified, run, warnings).await?;
+            let query = table_query(session, name.table, &qualified, run, warnings).await?;
             queries.insert(qualified.clone(), query);
         }
         substitutions.push(Substitution {
@@ -47,7 +47,7 @@ pub(crate) async fn rewrite_query(
 
 /// Checks the user's privilege, and builds the query that returns the rows of one table.
 async fn table_query(
-    s: &mut Session,
+    session: &mut Session,
     kind: ServerTable,
     table: &TableName,
     run: Run<'_>,
@@ -60,7 +60,7 @@ async fn table_query(
         ServerTable::Routines => Some((Privilege::Select, "use information_schema.ROUTINES")),
     };
     if let Some((privilege, advice)) = empty {
-        if !s.client.has_global(run.catalog, privilege) {
+        if !session.client.has_global(run.catalog, privilege) {
             let privilege = privilege.name();
             let what = format!("reading {table}").to_lowercase();
             return Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into());
@@ -68,35 +68,35 @@ async fn table_query(
         let text = format!("{table} is empty, because each shard has its own; {advice}");
         warnings.add_warning(text);
     }
-    let columns = columns_of(s, table, run).await?;
+    let columns = columns_of(session, table, run).await?;
     let rows = match empty {
         Some(_) => Vec::new(),
-        None => sessions(s, &columns, run, warnings).await?,
+        None => sessions(session, &columns, run, warnings).await?,
     };
     let columns = Vec::from_iter(columns.iter().map(|(name, kind)| (name.as_str(), *kind)));
-    let raw = s.client.settings.mode.no_backslash_escapes;
+    let raw = session.client.settings.mode.no_backslash_escapes;
     Ok(rows_query(
         &columns,
         &rows,
         raw,
-        s.worker.flavor.get().mariadb,
+        session.worker.flavor.get().mariadb,
     ))
 }
 
 /// Reads a table's columns with the proxy's own account, because the users' accounts may not see them.
 async fn columns_of(
-    s: &Session,
+    session: &Session,
     table: &TableName,
     run: Run<'_>,
 ) -> Result<Vec<(String, ColumnKind)>, ExecError> {
-    let shard = default_shard(s, run.catalog)?;
+    let shard = default_shard(session, run.catalog)?;
     let querying = async {
-        let mut lease = s.worker.own_lease(shard).await?;
+        let mut lease = session.worker.own_lease(shard).await?;
         lease.conn()?.column_definitions(&table.quoted()).await
     };
-    let rows = s.cancellable(querying).await??;
+    let rows = session.cancellable(querying).await??;
     let query = (run.text, &run.lexed.tokens[..]);
-    let flavor = s.worker.flavor.get();
+    let flavor = session.worker.flavor.get();
     let column = |row: &Vec<String>| {
         let kind = match row.get(1)? {
             t if t.contains("int") || t.starts_with("decimal") => ColumnKind::Number,

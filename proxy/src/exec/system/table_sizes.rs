@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 /// Returns the total sizes of the sharded tables among `tables`, for the rows of the information_schema
 /// table `schema_table`. Fails if a shard does not respond.
 pub(crate) async fn totals(
-    s: &Session,
+    session: &Session,
     catalog: &Catalog,
     schema_table: &str,
     tables: &[TableName],
@@ -34,7 +34,7 @@ pub(crate) async fn totals(
         _ => &[],
     };
     let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));
-    let raw = s.worker.default_mode().0.no_backslash_escapes;
+    let raw = session.worker.default_mode().0.no_backslash_escapes;
     let query = SizeQuery {
         schema_table,
         partition,
@@ -42,7 +42,11 @@ pub(crate) async fn totals(
     };
     let shards: BTreeSet<ShardId> = sharded.iter().flat_map(|t| shards_of(t)).copied().collect();
     let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, query, raw).await;
-    let results = try_join_all(shards.iter().map(|shard| run_on_shard(s, *shard, &sizes)));
+    let results = try_join_all(
+        shards
+            .iter()
+            .map(|shard| run_on_shard(session, *shard, &sizes)),
+    );
     let mut totals = TotalSizes::new();
     for (shard, rows) in shards.iter().zip(results.await?) {
         for SizeRow {

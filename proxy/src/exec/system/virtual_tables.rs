@@ -19,14 +19,14 @@ use sql::ident::quote_string;
 
 /// Returns the query with each virtual table replaced by its rows, and adds the warnings for the client.
 pub(crate) async fn rewrite_query(
-    s: &mut Session,
+    session: &mut Session,
     names: &[VirtualName],
     run: Run<'_>,
     warnings: &mut Diagnostics,
 ) -> Result<Vec<u8>, ExecError> {
-    let visibility = s.client.view_scope(run.catalog)?;
-    let raw = s.client.settings.mode.no_backslash_escapes;
-    let mariadb = s.worker.flavor.get().mariadb;
+    let visibility = session.client.view_scope(run.catalog)?;
+    let raw = session.client.settings.mode.no_backslash_escapes;
+    let mariadb = session.worker.flavor.get().mariadb;
     let mut known: Vec<(VirtualTable, String)> = Vec::new();
     let mut substitutions = Vec::new();
     for name in names {
@@ -34,7 +34,8 @@ pub(crate) async fn rewrite_query(
             Some((_, query)) => query.clone(),
             None => {
                 check_access(&visibility, name.table)?;
-                let rows = rows::of(s, name.table, &visibility, run.catalog, warnings).await?;
+                let rows =
+                    rows::of(session, name.table, &visibility, run.catalog, warnings).await?;
                 let query = rows_query(columns::of(name.table), &rows, raw, mariadb);
                 known.push((name.table, query.clone()));
                 query

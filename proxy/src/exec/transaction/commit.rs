@@ -17,13 +17,13 @@ use smallvec::SmallVec;
 
 /// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
 /// shard, so it cannot decide for the others.
-async fn check_shards_in_cluster(s: &mut Session) -> Result<(), ExecError> {
-    let open = s.branches.iter().filter(|b| b.open).map(|b| b.shard);
+async fn check_shards_in_cluster(session: &mut Session) -> Result<(), ExecError> {
+    let open = session.branches.iter().filter(|b| b.open).map(|b| b.shard);
     let open: SmallVec<[ShardId; 4]> = open.collect();
     if open.len() < 2 {
         return Ok(());
     }
-    let catalog = s.worker.catalog();
+    let catalog = session.worker.catalog();
     let Some(removed) = open.iter().find(|o| !catalog.shards.contains_key(o)) else {
         return Ok(());
     };
@@ -31,64 +31,76 @@ async fn check_shards_in_cluster(s: &mut Session) -> Result<(), ExecError> {
         "{} has been removed from the cluster",
         catalog.shard_name(*removed)
     );
-    s.branches.rollback_all().await;
+    session.branches.rollback_all().await;
     Err(TransactionError::RolledBack { cause }.into())
 }
 
 /// Commits every branch and ends the transaction.
-pub(crate) async fn commit_all(s: &mut Session) -> Result<(), ExecError> {
-    s.branches.check_aborted().await?;
-    let gid = s.branches.transaction.gid();
-    s.client.transactions.last_gid = gid.or(s.client.transactions.last_gid);
-    let is_compensating = s.branches.transaction.is_compensating();
+pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
+    session.branches.check_aborted().await?;
+    let gid = session.branches.transaction.gid();
+    session.client.transactions.last_gid = gid.or(session.client.transactions.last_gid);
+    let is_compensating = session.branches.transaction.is_compensating();
     let gid = gid.or_else(|| {
         // Nothing was written, so any branch can coordinate, and the id is recorded nowhere.
-        let first = s.branches.iter().find(|b| is_compensating && b.open)?;
-        txn::recovery_service::new_gid(&s.worker.catalog(), first.shard)
+        let first = session
+            .branches
+            .iter()
+            .find(|b| is_compensating && b.open)?;
+        txn::recovery_service::new_gid(&session.worker.catalog(), first.shard)
     });
-    let has_only_readers = s.branches.iter_mut().all(Branch::can_release);
+    let has_only_readers = session.branches.iter_mut().all(Branch::can_release);
     if gid.is_none() && !has_only_readers {
-        best_effort::check_branches_live(s).await?;
+        best_effort::check_branches_live(session).await?;
     }
-    check_shards_in_cluster(s).await?;
-    lock_holders::check(s).await?;
-    let moved = s.branches.transaction.open().map(|open| open.moved);
+    check_shards_in_cluster(session).await?;
+    lock_holders::check(session).await?;
+    let moved = session.branches.transaction.open().map(|open| open.moved);
     let announced = match moved.filter(|tables| !tables.is_empty()) {
-        Some(tables) => Some(Box::pin(key_move_announcement::announce(s, tables)).await?),
+        Some(tables) => Some(Box::pin(key_move_announcement::announce(session, tables)).await?),
         None => None,
     };
-    if has_only_readers && s.branches.iter().nth(1).is_some() {
-        count(&s.worker.shared.metrics.commits);
+    if has_only_readers && session.branches.iter().nth(1).is_some() {
+        count(&session.worker.shared.metrics.commits);
     }
     // In the other cases, readers end in a round that the commit needs anyway.
-    let writers = s.branches.iter().filter(|b| b.open && b.wrote).count();
+    let writers = session
+        .branches
+        .iter()
+        .filter(|b| b.open && b.wrote)
+        .count();
     if has_only_readers || is_compensating && writers > 1 {
-        s.branches.release_readers(TransactionEnd::Commit).await;
+        session
+            .branches
+            .release_readers(TransactionEnd::Commit)
+            .await;
     }
-    s.branches.transaction = Transaction::Committing;
-    let mut branches = s.branches.take_open();
+    session.branches.transaction = Transaction::Committing;
+    let mut branches = session.branches.take_open();
     if branches.is_empty() {
         // SET TRANSACTION applied to this transaction, even if it never began.
-        s.branches.next = None;
-        s.branches.transaction = Transaction::Idle;
+        session.branches.next = None;
+        session.branches.transaction = Transaction::Idle;
         return Ok(());
     }
     let has_participants =
         is_compensating && branches.len() > 1 || branches.iter().any(Branch::can_prepare);
     let done = match gid.filter(|_| has_participants && !has_only_readers) {
         Some(gid) => {
-            let _own = s.worker.shared.recovery.local.begin(gid);
-            Box::pin(two_phase::run(s, gid, &mut branches)).await
+            let _own = session.worker.shared.recovery.local.begin(gid);
+            Box::pin(two_phase::run(session, gid, &mut branches)).await
         }
-        None => best_effort::run(s, &mut branches).await.map(|()| true),
+        None => best_effort::run(session, &mut branches)
+            .await
+            .map(|()| true),
     };
-    s.branches.next = None;
-    s.branches.transaction = Transaction::Idle;
+    session.branches.next = None;
+    session.branches.transaction = Transaction::Idle;
     for branch in branches {
-        s.branches.keep_if_pinned(branch);
+        session.branches.keep_if_pinned(branch);
     }
     if let (Some(announced), Ok(true)) = (announced, &done) {
-        announced.end(s);
+        announced.end(session);
     }
     done.map(drop)
 }

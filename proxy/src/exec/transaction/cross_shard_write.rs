@@ -125,15 +125,15 @@ pub(crate) struct WriteResult {
 }
 
 /// Runs the parts and responds with one OK packet.
-pub(crate) async fn run(s: &mut Session, write: Write, more: u16) -> ExecResult {
+pub(crate) async fn run(session: &mut Session, write: Write, more: u16) -> ExecResult {
     let shards = write.shards().collect();
-    let result = execute(s, write).await?;
-    Ok(respond(s, shards, result, more))
+    let result = execute(session, write).await?;
+    Ok(respond(session, shards, result, more))
 }
 
 /// Responds with one OK packet for the write on these shards.
 pub(crate) fn respond(
-    s: &mut Session,
+    session: &mut Session,
     shards: SmallVec<[ShardId; 2]>,
     WriteResult { ok, warnings, .. }: WriteResult,
     more: u16,
@@ -143,38 +143,41 @@ pub(crate) fn respond(
         insert_id: Some(ok.last_insert_id).filter(|id| *id != 0),
         conditions: warnings.into(),
         shards,
-        ..s.ok_with(ok, more)
+        ..session.ok_with(ok, more)
     }
 }
 
 /// Rolls back the implicit transaction of a failed statement.
-pub(crate) async fn rollback_implicit(s: &mut Session, stop: &ExecError) {
-    let next = s.branches.next.take();
-    s.branches.rollback_all().await;
+pub(crate) async fn rollback_implicit(session: &mut Session, stop: &ExecError) {
+    let next = session.branches.next.take();
+    session.branches.rollback_all().await;
     // No transaction began, so SET TRANSACTION still applies to the next one.
     let is_refused = matches!(stop, ExecError::Server(err) if err.code == READ_ONLY);
-    s.branches.next = next.filter(|_| is_refused);
+    session.branches.next = next.filter(|_| is_refused);
 }
 
 /// Runs the parts without responding to the client.
-pub(crate) async fn execute(s: &mut Session, mut write: Write) -> Result<WriteResult, ExecError> {
-    let implicit = !s.branches.in_transaction() && s.client.settings.autocommit;
-    if common_time(s).is_none() {
+pub(crate) async fn execute(
+    session: &mut Session,
+    mut write: Write,
+) -> Result<WriteResult, ExecError> {
+    let implicit = !session.branches.in_transaction() && session.client.settings.autocommit;
+    if common_time(session).is_none() {
         write.timestamp = None;
     }
-    s.branches.check_aborted().await?;
-    s.branches.transaction.open_explicitly();
-    let result = match run_parts(s, &write, implicit).await {
+    session.branches.check_aborted().await?;
+    session.branches.transaction.open_explicitly();
+    let result = match run_parts(session, &write, implicit).await {
         Ok(result) => result,
         Err(stop) => {
             if implicit {
-                rollback_implicit(s, &stop).await;
+                rollback_implicit(session, &stop).await;
             }
             return Err(stop);
         }
     };
     if implicit {
-        control::commit_all(s).await?;
+        control::commit_all(session).await?;
     }
     Ok(result)
 }
@@ -182,32 +185,36 @@ pub(crate) async fn execute(s: &mut Session, mut write: Write) -> Result<WriteRe
 /// Runs the parts as one step of a statement, all of whose steps see the same time. The caller rolls the
 /// statement back if this fails.
 pub(crate) async fn execute_step(
-    s: &mut Session,
+    session: &mut Session,
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
-    write.timestamp = common_time(s);
-    run_parts(s, &write, true).await
+    write.timestamp = common_time(session);
+    run_parts(session, &write, true).await
 }
 
 /// Runs a write with one part outside a transaction, so that its server commits it. The session must have
 /// no pinned connection.
 pub(crate) async fn execute_autocommit(
-    s: &mut Session,
+    session: &mut Session,
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
     write.timestamp = None;
-    let done = run_parts(s, &write, true).await;
-    if s.client.info.kill_state() != Kill::No {
-        if let Some(branch) = s.branches.iter().find(|b| b.lease.awaits_response())
+    let done = run_parts(session, &write, true).await;
+    if session.client.info.kill_state() != Kill::No {
+        if let Some(branch) = session.branches.iter().find(|b| b.lease.awaits_response())
             && matches!(done, Err(ExecError::Error(_)))
         {
             // The server may have committed, which "interrupted" would deny.
-            let shard = s.worker.catalog().shard_name(branch.shard).to_string();
+            let shard = session
+                .worker
+                .catalog()
+                .shard_name(branch.shard)
+                .to_string();
             let cause = "the statement was killed, and the shard has not responded".to_string();
             return Err(TransactionError::OutcomeUnknown { shard, cause }.into());
         }
         // A KILL that is still in flight must not hit the next session's statement.
-        s.branches.iter_mut().for_each(|b| b.lease.discard());
+        session.branches.iter_mut().for_each(|b| b.lease.discard());
     }
     done
 }
@@ -215,13 +222,13 @@ pub(crate) async fn execute_autocommit(
 /// Sends the given parts, stopping at one that its shard fails to prepare. Returns the end index of the parts
 /// sent, and that error.
 async fn send(
-    s: &mut Session,
+    session: &mut Session,
     (write, implicit): (&Write, bool),
     parts: Range<usize>,
 ) -> Result<(usize, Option<ErrPacket>), ExecError> {
-    let worker = &s.worker;
-    let client = &s.client;
-    let branches = &mut s.branches;
+    let worker = &session.worker;
+    let client = &session.client;
+    let branches = &mut session.branches;
     let sending = async {
         // Acquire all connections first: a write that one shard refuses must not have started on another.
         if parts.start == 0 {
@@ -272,35 +279,38 @@ async fn send(
         }
         Ok((parts.end, None))
     };
-    cancellable(worker, &s.io, &client.info, sending).await?
+    cancellable(worker, &session.io, &client.info, sending).await?
 }
 
 /// Runs the next parts, up to `end`, in parallel and appends their responses. Returns the error to report.
 async fn run_parallel(
-    s: &mut Session,
+    session: &mut Session,
     (write, implicit): (&Write, bool),
     end: usize,
     responses: &mut Vec<ServerResponse>,
 ) -> Result<Option<ErrPacket>, ExecError> {
-    let (sent, mut failed) = send(s, (write, implicit), responses.len()..end).await?;
+    let (sent, mut failed) = send(session, (write, implicit), responses.len()..end).await?;
     let sent = &write.parts[responses.len()..sent];
-    let watch = s.watch_lock_waits();
+    let watch = session.watch_lock_waits();
     let mut first_row = None;
     for (shard, _) in sent {
-        let branch = s.branches.held(*shard)?;
+        let branch = session.branches.held(*shard)?;
         let login = branch.lease.login();
         let conn = branch.conn()?;
         let ending = StatementCanceller::with_kill(login, conn.thread_id);
         let response = conn.read_response(Expect::Result);
         match ending
-            .wait_with_grace(&s.worker, &s.io, &s.client.info, response)
+            .wait_with_grace(&session.worker, &session.io, &session.client.info, response)
             .await
         {
             Ok(Ok(mut response)) => {
                 if let Some(err) = &mut response.err {
                     let row = write.renumber(responses.len(), &mut err.message);
                     if write.counts_by_shard() {
-                        row_numbers::add_shard_to_error(err, s.worker.catalog().shard_name(*shard));
+                        row_numbers::add_shard_to_error(
+                            err,
+                            session.worker.catalog().shard_name(*shard),
+                        );
                     }
                     // A single server would have stopped at the first failing row.
                     let is_first = row.is_some_and(|row| first_row.is_some_and(|f| row < f));
@@ -314,21 +324,21 @@ async fn run_parallel(
             // The branch is lost, and the transaction with it.
             Ok(Err(e)) => {
                 lock_waits::was_victim(watch).await;
-                return Err(s.branches.abort(e).await);
+                return Err(session.branches.abort(e).await);
             }
             Err(ended) => return Err(ended),
         }
     }
     let was_victim = lock_waits::was_victim(watch).await;
     if was_victim && failed.is_some() {
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
     }
     Ok(failed)
 }
 
 async fn run_parts(
-    s: &mut Session,
+    session: &mut Session,
     write: &Write,
     implicit: bool,
 ) -> Result<WriteResult, ExecError> {
@@ -336,23 +346,23 @@ async fn run_parts(
     let mut responses = Vec::new();
     // Sessions queue for a reference row on the first shard, holding no locks elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };
-    let mut failed = run_parallel(s, (write, implicit), ahead, &mut responses).await?;
+    let mut failed = run_parallel(session, (write, implicit), ahead, &mut responses).await?;
     // A non-transactional table keeps the changes made before an error, so every shard must get equally far.
     let is_interrupted = failed
         .as_ref()
         .is_some_and(|e| INTERRUPTIONS.contains(&e.code));
     if !is_interrupted && responses.len() == ahead && ahead < all {
-        let rest = run_parallel(s, (write, implicit), all, &mut responses).await;
-        if rest.is_err() && !implicit && s.branches.in_transaction() {
+        let rest = run_parallel(session, (write, implicit), all, &mut responses).await;
+        if rest.is_err() && !implicit && session.branches.in_transaction() {
             // The first shard has the change, and no pending response that would close its connection.
-            s.branches.transaction = Transaction::Aborted;
+            session.branches.transaction = Transaction::Aborted;
         }
         failed = failed.or(rest?);
     }
     let mut ok = combine_ok(write, &responses);
-    let warnings = match collect_warnings(s, write, &responses, &mut ok).await {
+    let warnings = match collect_warnings(session, write, &responses, &mut ok).await {
         // The server has committed. An error, such as that of a late KILL, would deny it.
-        Err(_) if !s.branches.in_transaction() => Diagnostics::default(),
+        Err(_) if !session.branches.in_transaction() => Diagnostics::default(),
         collected => collected?,
     };
     let counts = responses.iter().filter_map(|a| a.ok.as_ref());
@@ -363,9 +373,9 @@ async fn run_parts(
     }
     if let Some(err) = failed {
         let sent: Vec<_> = write.shards().take(responses.len()).collect();
-        return Err(rollback_statement(s, implicit, &sent, err).await);
+        return Err(rollback_statement(session, implicit, &sent, err).await);
     }
-    key_moves::check(s)?;
+    key_moves::check(session)?;
     if insert_id::may_be_lost(write.flags) {
         let without_id = write
             .shards()
@@ -374,7 +384,7 @@ async fn run_parts(
                 (response.ok.as_ref()?.last_insert_id == 0).then_some(shard)
             });
         let without_id = Vec::from_iter(without_id);
-        let mut ids = s
+        let mut ids = session
             .branches
             .run_on_each(&without_id, async |conn| conn.last_insert_id().await)
             .await;
@@ -396,7 +406,7 @@ async fn run_parts(
 
 /// Collects the shards' warnings; for a replicated write, those of one shard. Corrects their count in `ok`.
 async fn collect_warnings(
-    s: &mut Session,
+    session: &mut Session,
     write: &Write,
     responses: &[ServerResponse],
     ok: &mut OkPacket,
@@ -408,7 +418,10 @@ async fn collect_warnings(
         .zip(responses)
         .filter(|(_, response)| response.warnings > 0);
     let warned = Vec::from_iter(warned.map(|(shard, _)| shard).take(counted));
-    let mut fetched = s.branches.run_on_each(&warned, diagnostics::fetch).await;
+    let mut fetched = session
+        .branches
+        .run_on_each(&warned, diagnostics::fetch)
+        .await;
     for (n, shard) in write.shards().enumerate() {
         if let Some(mut shard_warnings) = fetched.remove(&shard).transpose()? {
             for (_, _, text) in &mut shard_warnings.conditions {
@@ -417,7 +430,7 @@ async fn collect_warnings(
             if write.counts_by_shard() {
                 row_numbers::add_shard_to_warnings(
                     &mut shard_warnings,
-                    s.worker.catalog().shard_name(shard),
+                    session.worker.catalog().shard_name(shard),
                 );
             }
             out.add_write_part(shard_warnings, ok);
@@ -432,7 +445,7 @@ async fn collect_warnings(
 /// Rolls back the sent parts to the statement savepoint, keeping the transaction open. Other branches may
 /// still have an earlier statement's savepoint.
 async fn rollback_statement(
-    s: &mut Session,
+    session: &mut Session,
     implicit: bool,
     sent: &[ShardId],
     err: ErrPacket,
@@ -441,35 +454,35 @@ async fn rollback_statement(
         return ExecError::Server(err);
     }
     // On a shard that the statement did not reach, a savepoint may still be unsent.
-    let reached = s
+    let reached = session
         .branches
         .iter()
         .filter(|b| b.open && sent.contains(&b.shard));
     let reached = Vec::from_iter(reached.map(|b| b.shard));
     let mut final_timeouts = reached.clone();
-    final_timeouts.retain(|shard| s.branches.is_final_timeout(*shard, &err));
-    let autocommit = s.client.settings.autocommit;
-    let ended = s
+    final_timeouts.retain(|shard| session.branches.is_final_timeout(*shard, &err));
+    let autocommit = session.client.settings.autocommit;
+    let ended = session
         .branches
         .check_each_after_error(&reached, autocommit)
         .await;
     if let Some(shard) = ended {
         // The whole transaction was rolled back, and the error must tell the client so.
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
         if err.code == 1213 || final_timeouts.contains(&shard) {
             return ExecError::Server(err);
         }
         let cause = err.message;
         return TransactionError::RolledBack { cause }.into();
     }
-    let results = s
+    let results = session
         .branches
         .run_on_each(&reached, async |conn| {
             conn.rollback_to(STATEMENT_SAVEPOINT).await
         })
         .await;
     match results.into_values().find_map(Result::err) {
-        Some(error) => s.branches.abort(error).await,
+        Some(error) => session.branches.abort(error).await,
         None => ExecError::Server(err),
     }
 }

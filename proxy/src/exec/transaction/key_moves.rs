@@ -17,44 +17,45 @@ use txn::key_moves::MoveStatus;
 
 /// Starts watching for key moves before a cross-shard statement. [`end`] must follow, even on failure.
 pub(crate) async fn begin(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     operator: &Operator,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
-    let locks = matches!(f.access, Access::Write | Access::LockingRead) || f.flags.locking;
+    let locks = matches!(query.access, Access::Write | Access::LockingRead) || query.flags.locking;
     if !locks {
         return Ok(());
     }
-    let locks_gaps = locks_gaps(s);
+    let locks_gaps = locks_gaps(session);
     // A write runs in a transaction. In an autocommit read, each shard releases its locks independently.
-    let keeps_locks =
-        f.access == Access::Write || s.branches.in_transaction() || !s.client.settings.autocommit;
+    let keeps_locks = query.access == Access::Write
+        || session.branches.in_transaction()
+        || !session.client.settings.autocommit;
     if locks_gaps && keeps_locks {
         return Ok(());
     }
     let (tables, names) = sharded_tables(run);
     let shards = operator.properties().read_shards();
     // A moving row was locked meanwhile, so it may be skipped; its lock prevents it from being taken twice.
-    let may_skip = f.flags.skips_locked && f.access == Access::LockingRead && keeps_locks;
+    let may_skip = query.flags.skips_locked && query.access == Access::LockingRead && keeps_locks;
     if tables.is_empty() || shards.len() < 2 || may_skip && run.plan.tables.len() == 1 {
         return Ok(());
     }
-    let moves = &s.worker.shared.key_moves;
-    let since = match moves.status(incarnation(s), tables, &shards) {
+    let moves = &session.worker.shared.key_moves;
+    let since = match moves.status(incarnation(session), tables, &shards) {
         MoveStatus::Quiet(now) => now,
         status => {
-            let worker = s.worker.clone();
+            let worker = session.worker.clone();
             if let MoveStatus::Unknown(now) = status {
                 let markers = Box::pin(barrier::read_markers(&worker, now, &shards));
-                s.cancellable(markers).await??;
+                session.cancellable(markers).await??;
             }
             let quiet = Box::pin(barrier::wait(&worker, tables, &shards));
-            let quiet = s.cancellable(quiet).await?;
+            let quiet = session.cancellable(quiet).await?;
             quiet.map_err(|why| rows_moved_error(&names, why))?
         }
     };
-    s.client.statement.move_watch = Some(Box::new(MoveWatch {
+    session.client.statement.move_watch = Some(Box::new(MoveWatch {
         tables,
         names,
         since,
@@ -65,13 +66,13 @@ pub(crate) async fn begin(
 
 /// Fails if a key move may have overlapped the statement. Call after the shards have been read, before the
 /// statement commits or its response ends.
-pub(crate) fn check(s: &Session) -> Result<(), ExecError> {
-    let Some(watch) = &s.client.statement.move_watch else {
+pub(crate) fn check(session: &Session) -> Result<(), ExecError> {
+    let Some(watch) = &session.client.statement.move_watch else {
         return Ok(());
     };
-    let moves = &s.worker.shared.key_moves;
-    if watch.locks_gaps && s.branches.in_transaction()
-        || moves.is_quiet_since(incarnation(s), watch.tables, watch.since)
+    let moves = &session.worker.shared.key_moves;
+    if watch.locks_gaps && session.branches.in_transaction()
+        || moves.is_quiet_since(incarnation(session), watch.tables, watch.since)
     {
         return Ok(());
     }
@@ -82,17 +83,17 @@ pub(crate) fn check(s: &Session) -> Result<(), ExecError> {
 
 /// Stops watching. Rolls back after a key-move error, because clients take its code to mean that the whole
 /// transaction was rolled back.
-pub(crate) async fn end(s: &mut Session, done: &ExecResult) {
-    s.client.statement.move_watch = None;
+pub(crate) async fn end(session: &mut Session, done: &ExecResult) {
+    session.client.statement.move_watch = None;
     if let Err(ExecError::Error(error)) = done
         && let Cause::Transaction(TransactionError::RowsMoved { .. }) = error.cause()
     {
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
     }
 }
 
-fn incarnation(s: &Session) -> u64 {
-    s.worker.shared.peers.me().registered().incarnation
+fn incarnation(session: &Session) -> u64 {
+    session.worker.shared.peers.me().registered().incarnation
 }
 
 fn rows_moved_error(names: &[TableName], why: String) -> ExecError {

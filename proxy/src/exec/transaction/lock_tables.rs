@@ -14,55 +14,58 @@ use sql::lock_tables::{LockTables, LockedTable};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Locks the tables. Like a server, first commits an open transaction and releases earlier table locks.
-pub(crate) async fn lock(s: &mut Session, lock: &LockTables, run: Run<'_>) -> ExecResult {
-    check_names(s, lock)?;
-    commit_all(s).await?;
-    unlock_all(s).await?;
+pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>) -> ExecResult {
+    check_names(session, lock)?;
+    commit_all(session).await?;
+    unlock_all(session).await?;
     if run.plan.resharding.is_none() {
-        s.branches.end_claims();
+        session.branches.end_claims();
     }
     let mut parts: BTreeMap<ShardId, Vec<&LockedTable>> = BTreeMap::new();
     for table in &lock.tables {
-        for shard in shards_of(s, table, run)? {
+        for shard in shards_of(session, table, run)? {
             parts.entry(shard).or_default().push(table);
         }
     }
-    let account = account_for(s, run);
-    s.branches.release_idle();
+    let account = account_for(session, run);
+    session.branches.release_idle();
     for (shard, tables) in parts {
         let text = |range: &std::ops::Range<usize>| {
             String::from_utf8_lossy(run.text.get(range.clone()).unwrap_or_default()).into_owned()
         };
         let list: Vec<String> = tables.iter().map(|t| text(&t.range)).collect();
         let tail = text(&lock.tail);
-        let usual = std::mem::replace(&mut s.client.class.account, account);
-        let acquired = s.branches.acquire(&s.worker, &s.client, shard, false).await;
-        s.client.class.account = usual;
+        let usual = std::mem::replace(&mut session.client.class.account, account);
+        let acquired = session
+            .branches
+            .acquire(&session.worker, &session.client, shard, false)
+            .await;
+        session.client.class.account = usual;
         match acquired {
             Ok(branch) => branch.pins.locked_tables = true,
-            Err(stop) => return unlock_all(s).await.and(Err(stop)),
+            Err(stop) => return unlock_all(session).await.and(Err(stop)),
         }
-        let locked = leased::run_command(s, shard, async |c| {
+        let locked = leased::run_command(session, shard, async |c| {
             c.lock_tables_as_written(&list, &tail).await
         });
         if let Err(e) = locked.await {
-            let stop = s.branches.abort_unless_server(e).await;
-            unlock_all(s).await?;
+            let stop = session.branches.abort_unless_server(e).await;
+            unlock_all(session).await?;
             return Err(stop);
         }
     }
-    Ok(s.ok(run.more))
+    Ok(session.ok(run.more))
 }
 
 /// Reports the errors that a server finds while parsing, before it commits or unlocks anything.
-fn check_names(s: &Session, lock: &LockTables) -> Result<(), ExecError> {
+fn check_names(session: &Session, lock: &LockTables) -> Result<(), ExecError> {
     let mut seen = BTreeSet::new();
     for locked in &lock.tables {
         let database = locked
             .table
             .database
             .as_deref()
-            .or(s.client.database.name());
+            .or(session.client.database.name());
         if !seen.insert((database.ok_or_else(Refusal::no_database)?, &locked.alias)) {
             let table = locked.alias.clone();
             return Err(NameError::DuplicateTableName { table }.into());
@@ -73,9 +76,9 @@ fn check_names(s: &Session, lock: &LockTables) -> Result<(), ExecError> {
 
 /// Chooses the account for the locks. Only the locking connection can alter a locked table, so a user with
 /// DDL privileges takes WRITE locks with the DDL account.
-fn account_for(s: &Session, run: Run<'_>) -> AccountId {
-    let privileges = s.client.privileges(run.catalog).unwrap_or_default();
-    let usual = s.client.class.account;
+fn account_for(session: &Session, run: Run<'_>) -> AccountId {
+    let privileges = session.client.privileges(run.catalog).unwrap_or_default();
+    let usual = session.client.class.account;
     let writes = run.has_word(b"WRITE");
     if writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
         usual.ddl()
@@ -85,9 +88,13 @@ fn account_for(s: &Session, run: Run<'_>) -> AccountId {
 }
 
 /// Returns every shard that has a table of this name.
-fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<ShardId>, ExecError> {
+fn shards_of(
+    session: &Session,
+    table: &LockedTable,
+    run: Run<'_>,
+) -> Result<Vec<ShardId>, ExecError> {
     let database = table.table.database.as_deref();
-    let database = database.or(s.client.database.name());
+    let database = database.or(session.client.database.name());
     let name = database.map(|d| TableName::new(d, table.table.name.clone()));
     let known = name.and_then(|n| run.catalog.tables.get(&n).cloned());
     Ok(match known.map(|t| t.placement.clone()) {
@@ -101,23 +108,23 @@ fn shards_of(s: &Session, table: &LockedTable, run: Run<'_>) -> Result<Vec<Shard
         Some(Placement::Single(shard) | Placement::View(shard)) => vec![shard],
         Some(Placement::Reference | Placement::Sharded(_)) => run.catalog.native_shards(),
         // A temporary table, or a missing table that the server will report.
-        None => vec![default_shard(s, run.catalog)?],
+        None => vec![default_shard(session, run.catalog)?],
     })
 }
 
 /// Runs UNLOCK TABLES on every shard that holds table locks.
-pub(crate) async fn unlock(s: &mut Session, run: Run<'_>) -> ExecResult {
-    if s.branches.locked().next().is_some() {
+pub(crate) async fn unlock(session: &mut Session, run: Run<'_>) -> ExecResult {
+    if session.branches.locked().next().is_some() {
         // As on a server, releasing table locks commits the transaction.
-        commit_all(s).await?;
+        commit_all(session).await?;
     }
-    unlock_all(s).await?;
-    Ok(s.ok(run.more))
+    unlock_all(session).await?;
+    Ok(session.ok(run.more))
 }
 
 /// Releases the locks of LOCK TABLES on all shards.
-pub(crate) async fn unlock_all(s: &mut Session) -> Result<(), ExecError> {
-    let locked = s.branches.iter_mut().filter(|b| b.pins.locked_tables);
+pub(crate) async fn unlock_all(session: &mut Session) -> Result<(), ExecError> {
+    let locked = session.branches.iter_mut().filter(|b| b.pins.locked_tables);
     let unlocking = locked.map(|branch| async move {
         let unlocked = async { branch.conn()?.unlock_tables().await }.await;
         match &unlocked {
@@ -130,6 +137,6 @@ pub(crate) async fn unlock_all(s: &mut Session) -> Result<(), ExecError> {
     let failed = join_all(unlocking).await.into_iter().find_map(Result::err);
     match failed {
         None => Ok(()),
-        Some(e) => Err(s.branches.abort_unless_server(e).await),
+        Some(e) => Err(session.branches.abort_unless_server(e).await),
     }
 }

@@ -18,17 +18,22 @@ const CALLED_MAX: usize = 100;
 
 /// Refuses a CALL or compound statement that may end a distributed transaction on one of its shards.
 pub(crate) async fn check(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     (text, tokens): (&[u8], &[Token]),
 ) -> Result<(), ExecError> {
-    if !s.branches.others_open(shard) {
+    if !session.branches.others_open(shard) {
         return Ok(());
     }
     if may_end_transaction(text, tokens) {
         return Err(may_end_error("the statement".to_string()));
     }
-    let current = s.client.database.name().unwrap_or_default().to_string();
+    let current = session
+        .client
+        .database
+        .name()
+        .unwrap_or_default()
+        .to_string();
     let in_database = |database: &str, calls: Vec<(Option<String>, String)>| {
         let qualify =
             |(d, name): (Option<String>, String)| (d.unwrap_or(database.to_string()), name);
@@ -36,7 +41,7 @@ pub(crate) async fn check(
     };
     let mut pending = in_database(&current, called(text, tokens));
     let mut seen = BTreeSet::new();
-    let worker = s.worker.clone();
+    let worker = session.worker.clone();
     let mut conn = None;
     while let Some((database, name)) = pending.pop() {
         if !seen.insert((database.clone(), name.clone())) {

@@ -42,19 +42,19 @@ impl Unbegun {
     }
 
     /// Returns the hidden transaction around an autocommit read.
-    fn hidden(s: &Session, f: &QueryPlan, operator: &Operator) -> Self {
+    fn hidden(session: &Session, query: &QueryPlan, operator: &Operator) -> Self {
         // The statement that remains after its subqueries may be a broadcast join too.
         let may_broadcast = match operator {
             Operator::Broadcast(_) => true,
             Operator::Subqueries(_) => {
-                f.tables.len() > 1 && s.client.statement.replica_demand.is_none()
+                query.tables.len() > 1 && session.client.statement.replica_demand.is_none()
             }
             _ => false,
         };
         let begin = Begin {
             snapshot: false,
             // A read-only transaction cannot create temporary tables.
-            read_only: (f.access == Access::Read && !may_broadcast).then_some(true),
+            read_only: (query.access == Access::Read && !may_broadcast).then_some(true),
         };
         // The only isolation level at which a snapshot lasts.
         let next = NextTransaction {
@@ -80,14 +80,14 @@ impl Unbegun {
 }
 
 /// Begins the session's new transaction with a snapshot of every shard, or ends it.
-pub(crate) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+pub(crate) async fn open(session: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
     let scope = CutScope {
         tables: TableBits::ALL,
         shards: run.catalog.shard_ids(),
     };
-    let opened = begin_at_cut(s, &Unbegun::of(&s.branches), &scope).await;
+    let opened = begin_at_cut(session, &Unbegun::of(&session.branches), &scope).await;
     if opened.is_err() {
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
     }
     opened
 }
@@ -95,16 +95,17 @@ pub(crate) async fn open(s: &mut Session, run: Run<'_>) -> Result<(), ExecError>
 /// Gives a cross-shard read a consistent snapshot if `shardwright_consistent_read` asks for one. Returns true
 /// if that has opened a hidden transaction, which the caller ends.
 pub(crate) async fn open_for_read(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     operator: &Operator,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let is_hidden = is_autocommit_read(s, f);
-    let is_wanted = match s.client.transactions.consistent_read {
+    let is_hidden = is_autocommit_read(session, query);
+    let is_wanted = match session.client.transactions.consistent_read {
         ConsistentRead::Off => false,
         ConsistentRead::Auto => {
-            is_plain_aggregate(s, f, operator, run) && (is_hidden || is_first_read(s))
+            is_plain_aggregate(session, query, operator, run)
+                && (is_hidden || is_first_read(session))
         }
         // Transactions got their snapshot when they began.
         ConsistentRead::On => is_hidden,
@@ -112,10 +113,10 @@ pub(crate) async fn open_for_read(
     if !is_wanted {
         // The session's own connections keep a read view only in a transaction.
         let is_in_session =
-            s.client.statement.temporary_shard.is_some() && f.access == Access::Read;
-        return Ok(is_in_session && open_hidden(s, f, operator));
+            session.client.statement.temporary_shard.is_some() && query.access == Access::Read;
+        return Ok(is_in_session && open_hidden(session, query, operator));
     }
-    let shards = match f.access {
+    let shards = match query.access {
         Access::Read => operator.properties().read_shards().to_vec(),
         // A locking read needs the snapshot too, because its subqueries take no locks.
         _ => run.catalog.shard_ids(),
@@ -124,57 +125,69 @@ pub(crate) async fn open_for_read(
         return Ok(false);
     }
     let (transaction, tables) = if is_hidden {
-        (Unbegun::hidden(s, f, operator), read_tables(run))
+        (Unbegun::hidden(session, query, operator), read_tables(run))
     } else {
-        (Unbegun::of(&s.branches), TableBits::ALL)
+        (Unbegun::of(&session.branches), TableBits::ALL)
     };
-    Box::pin(begin_at_cut(s, &transaction, &CutScope { tables, shards })).await?;
+    Box::pin(begin_at_cut(
+        session,
+        &transaction,
+        &CutScope { tables, shards },
+    ))
+    .await?;
     Ok(is_hidden)
 }
 
 /// Opens a hidden transaction in which each shard keeps one read view from its first read. Returns false if
 /// the statement needs none.
-pub(crate) fn open_hidden(s: &mut Session, f: &QueryPlan, operator: &Operator) -> bool {
-    s.branches.release_idle();
-    s.branches.begin_cross_shard_read(&s.client);
+pub(crate) fn open_hidden(session: &mut Session, query: &QueryPlan, operator: &Operator) -> bool {
+    session.branches.release_idle();
+    session.branches.begin_cross_shard_read(&session.client);
     // A read view would not show the uncommitted rows that the session has asked for.
-    let is_needed = is_autocommit_read(s, f) && isolation_level(s) != Isolation::ReadUncommitted;
+    let is_needed = is_autocommit_read(session, query)
+        && isolation_level(session) != Isolation::ReadUncommitted;
     if is_needed {
-        Unbegun::hidden(s, f, operator).install(&mut s.branches);
+        Unbegun::hidden(session, query, operator).install(&mut session.branches);
     }
     is_needed
 }
 
 /// Ends a hidden transaction. It changed nothing, and a COMMIT error could not follow the rows anyway.
-pub(crate) async fn close_hidden(s: &mut Session, outcome: Option<&Outcome>) {
+pub(crate) async fn close_hidden(session: &mut Session, outcome: Option<&Outcome>) {
     if outcome.is_some_and(|outcome| outcome.error.is_none()) {
-        s.branches.release_readers(TransactionEnd::Rollback).await;
+        session
+            .branches
+            .release_readers(TransactionEnd::Rollback)
+            .await;
     }
-    s.branches.rollback_all().await;
+    session.branches.rollback_all().await;
 }
 
 /// Returns true if the statement has, or would get, a hidden transaction that can create temporary tables.
-pub(crate) fn allows_temporary_tables(s: &Session, f: &QueryPlan) -> bool {
-    match s.branches.transaction.open() {
+pub(crate) fn allows_temporary_tables(session: &Session, query: &QueryPlan) -> bool {
+    match session.branches.transaction.open() {
         Some(open) => open.is_hidden && open.begin.read_only.is_none(),
-        None => is_autocommit_read(s, f) && isolation_level(s) != Isolation::ReadUncommitted,
+        None => {
+            is_autocommit_read(session, query)
+                && isolation_level(session) != Isolation::ReadUncommitted
+        }
     }
 }
 
 /// Returns true for a read that is a transaction of its own.
-pub(crate) fn is_autocommit_read(s: &Session, f: &QueryPlan) -> bool {
-    let reads = matches!(f.access, Access::Read | Access::LockingRead);
+pub(crate) fn is_autocommit_read(session: &Session, query: &QueryPlan) -> bool {
+    let reads = matches!(query.access, Access::Read | Access::LockingRead);
     // Other sessions cannot commit changes to tables that this session has locked.
-    let is_locked = s.branches.locked().next().is_some();
-    reads && !is_locked && s.client.settings.autocommit && !s.branches.in_transaction()
+    let is_locked = session.branches.locked().next().is_some();
+    reads && !is_locked && session.client.settings.autocommit && !session.branches.in_transaction()
 }
 
 /// Returns true if the statement takes the first snapshots of a client's REPEATABLE READ transaction.
-fn is_first_read(s: &Session) -> bool {
-    let branches = &s.branches;
-    let chosen = &s.client.transactions;
+fn is_first_read(session: &Session) -> bool {
+    let branches = &session.branches;
+    let chosen = &session.client.transactions;
     let is_usable = match &branches.transaction {
-        Transaction::Idle => !s.client.settings.autocommit,
+        Transaction::Idle => !session.client.settings.autocommit,
         Transaction::Open(open) => !open.is_hidden,
         Transaction::Aborted | Transaction::Committing => false,
     };
@@ -182,23 +195,28 @@ fn is_first_read(s: &Session) -> bool {
     is_usable
         && (!branches.is_begun() || branches.has_used_no_table && !has_temporary_tables)
         && branches.locked().next().is_none()
-        && isolation_level(s) == Isolation::RepeatableRead
-        && chosen.mode.unwrap_or(s.client.default_mode) != TransactionMode::Single
+        && isolation_level(session) == Isolation::RepeatableRead
+        && chosen.mode.unwrap_or(session.client.default_mode) != TransactionMode::Single
 }
 
 /// Returns true for an aggregate query that reads committed rows on primaries, and neither locks nor writes.
-fn is_plain_aggregate(s: &Session, f: &QueryPlan, operator: &Operator, run: Run<'_>) -> bool {
+fn is_plain_aggregate(
+    session: &Session,
+    query: &QueryPlan,
+    operator: &Operator,
+    run: Run<'_>,
+) -> bool {
     let flags = run.plan.flags;
     flags.aggregates
-        && f.access == Access::Read
+        && query.access == Access::Read
         && !(flags.locking
             || flags.named_locks
             || flags.sequences
             || flags.stored_code
             || flags.analyzes_dml)
         && !matches!(operator, Operator::Gather(route) if route.locks_rows())
-        && s.client.statement.replica_demand.is_none()
-        && isolation_level(s) != Isolation::ReadUncommitted
+        && session.client.statement.replica_demand.is_none()
+        && isolation_level(session) != Isolation::ReadUncommitted
 }
 
 /// Returns the tables whose commits can change the statement's result.
@@ -220,79 +238,79 @@ fn read_tables(run: Run<'_>) -> TableBits {
 /// Makes `transaction` the session's, with a snapshot of each shard at one cut. If no cut can be had, the
 /// session stays as it was: clients do not take error 1205 to end their transaction.
 async fn begin_at_cut(
-    s: &mut Session,
+    session: &mut Session,
     transaction: &Unbegun,
     scope: &CutScope,
 ) -> Result<(), ExecError> {
     // Without a transaction, connections are acquired but no branch is begun.
     let before = (
-        std::mem::take(&mut s.branches.transaction),
-        s.branches.next.take(),
+        std::mem::take(&mut session.branches.transaction),
+        session.branches.next.take(),
     );
-    if std::mem::take(&mut s.branches.has_used_no_table) && s.branches.is_begun() {
+    if std::mem::take(&mut session.branches.has_used_no_table) && session.branches.is_begun() {
         // A branch cannot get its snapshot after it has begun, and these have nothing to lose.
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
     }
-    let deadline = Instant::now() + s.worker.shared.transactions.snapshot_wait();
+    let deadline = Instant::now() + session.worker.shared.transactions.snapshot_wait();
     let mut delay = RETRY_DELAY_MIN;
     let error = loop {
-        let failed = match attempt(s, transaction, scope).await {
+        let failed = match attempt(session, transaction, scope).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(why)) => Ok(why.to_string()),
             Err(error) => Err(error),
         };
-        s.branches.rollback_all().await;
-        s.branches.release_idle();
+        session.branches.rollback_all().await;
+        session.branches.release_idle();
         match failed {
             Ok(_) if Instant::now() < deadline => {}
             Ok(why) => break TransactionError::SnapshotUnavailable { why }.into(),
             Err(error) => break error,
         }
-        if let Err(error) = s.cancellable(tokio::time::sleep(delay)).await {
+        if let Err(error) = session.cancellable(tokio::time::sleep(delay)).await {
             break error;
         }
         delay = RETRY_DELAY_MAX.min(delay * 2);
     };
-    (s.branches.transaction, s.branches.next) = before;
+    (session.branches.transaction, session.branches.next) = before;
     Err(error)
 }
 
 /// Makes one attempt. The inner error is the reason to retry.
 async fn attempt(
-    s: &mut Session,
+    session: &mut Session,
     transaction: &Unbegun,
     scope: &CutScope,
 ) -> Result<Result<(), CutError>, ExecError> {
     // Commits must not wait for the pools.
-    acquire(s, &scope.shards).await?;
-    let cuts = s.worker.cuts.clone();
+    acquire(session, &scope.shards).await?;
+    let cuts = session.worker.cuts.clone();
     let window = match scope.shards.len() {
         0 | 1 => None,
-        _ => match s.cancellable(cuts.open(scope)).await? {
+        _ => match session.cancellable(cuts.open(scope)).await? {
             Ok(window) => Some(window),
             Err(why) => return Ok(Err(why)),
         },
     };
     let mut with_snapshot = transaction.clone();
     with_snapshot.open.begin.snapshot = true;
-    with_snapshot.install(&mut s.branches);
-    acquire(s, &scope.shards).await?;
-    begin_branches(s).await?;
-    if let Some(open) = s.branches.transaction.open_mut() {
+    with_snapshot.install(&mut session.branches);
+    acquire(session, &scope.shards).await?;
+    begin_branches(session).await?;
+    if let Some(open) = session.branches.transaction.open_mut() {
         // Branches on other shards begin as usual.
         open.begin = transaction.open.begin;
     }
     match window {
-        Some(window) => s.cancellable(window.close()).await,
+        Some(window) => session.cancellable(window.close()).await,
         None => Ok(Ok(())),
     }
 }
 
-async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     // A snapshot locks nothing, even if the statement that needs it will.
-    let mut write_set = s.client.statement.write_set.get_mut().clone();
+    let mut write_set = session.client.statement.write_set.get_mut().clone();
     write_set.locks_reads = false;
-    let s = &mut **s.with_write_set(write_set);
+    let s = &mut **session.with_write_set(write_set);
     let worker = &s.worker;
     let client = &s.client;
     let branches = &mut s.branches;
@@ -309,11 +327,11 @@ async fn acquire(s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
 }
 
 /// Sends the planned start of every branch, in parallel.
-async fn begin_branches(s: &mut Session) -> Result<(), ExecError> {
-    for branch in s.branches.iter_mut().filter(|b| b.open) {
+async fn begin_branches(session: &mut Session) -> Result<(), ExecError> {
+    for branch in session.branches.iter_mut().filter(|b| b.open) {
         branch.conn()?.send_planned().await?;
     }
-    for branch in s.branches.iter_mut().filter(|b| b.open) {
+    for branch in session.branches.iter_mut().filter(|b| b.open) {
         branch.conn()?.confirm().await?;
     }
     Ok(())

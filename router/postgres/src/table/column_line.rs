@@ -33,45 +33,54 @@ struct TypeName {
     collation: String,
 }
 
-fn type_name(c: &mut Cursor<'_>, collation: &str) -> Option<TypeName> {
+fn type_name(cursor: &mut Cursor<'_>, collation: &str) -> Option<TypeName> {
     let mut out = TypeName {
-        name: c.spelling()?,
+        name: cursor.spelling()?,
         ..TypeName::default()
     };
-    let mut more = c.eat_op(Op::LParen);
+    let mut more = cursor.eat_op(Op::LParen);
     while more {
-        match c.peek()?.kind {
-            TokenKind::Int => out.numbers.push(number(c)?),
+        match cursor.peek()?.kind {
+            TokenKind::Int => out.numbers.push(number(cursor)?),
             // An exact definition has these for members outside utf8mb3.
             TokenKind::Hex => {
-                let token = c.next()?;
-                let digits = c.bytes(token).strip_prefix(b"x'")?.strip_suffix(b"'")?;
+                let token = cursor.next()?;
+                let digits = cursor
+                    .bytes(token)
+                    .strip_prefix(b"x'")?
+                    .strip_suffix(b"'")?;
                 out.members.push(String::from_utf8(unhex(digits)?).ok()?);
             }
-            _ => out.members.push(c.string()?),
+            _ => out.members.push(cursor.string()?),
         }
-        more = c.next()?.kind == TokenKind::Op(Op::Comma);
+        more = cursor.next()?.kind == TokenKind::Op(Op::Comma);
     }
-    out.is_unsigned = c.eat("unsigned");
+    out.is_unsigned = cursor.eat("unsigned");
     out.collation = collation.to_string();
-    if c.eat_all(&["CHARACTER", "SET"]) {
-        out.collation = default_collation(&c.spelling()?);
+    if cursor.eat_all(&["CHARACTER", "SET"]) {
+        out.collation = default_collation(&cursor.spelling()?);
     }
-    if c.eat("COLLATE") {
-        out.collation = c.spelling()?;
+    if cursor.eat("COLLATE") {
+        out.collation = cursor.spelling()?;
     }
     Some(out)
 }
 
-fn kind_of(t: TypeName) -> Result<Kind, String> {
-    let number = |n: usize| t.numbers.get(n).copied().unwrap_or(0);
-    let collation =
-        || PgCollation::of(&t.collation).ok_or(format!("the collation {}", t.collation));
-    let integer = |bits: u32| Kind::Integer {
-        min: if t.is_unsigned { 0 } else { -(1 << (bits - 1)) },
-        max: (1 << (bits - u32::from(!t.is_unsigned))) - 1,
+fn kind_of(type_name: TypeName) -> Result<Kind, String> {
+    let number = |n: usize| type_name.numbers.get(n).copied().unwrap_or(0);
+    let collation = || {
+        PgCollation::of(&type_name.collation)
+            .ok_or(format!("the collation {}", type_name.collation))
     };
-    let large = |suffix: &str| match t.name.strip_suffix(suffix)? {
+    let integer = |bits: u32| Kind::Integer {
+        min: if type_name.is_unsigned {
+            0
+        } else {
+            -(1 << (bits - 1))
+        },
+        max: (1 << (bits - u32::from(!type_name.is_unsigned))) - 1,
+    };
+    let large = |suffix: &str| match type_name.name.strip_suffix(suffix)? {
         "tiny" => Some(0xff),
         "" => Some(0xffff),
         "medium" => Some(0xff_ffff),
@@ -79,106 +88,113 @@ fn kind_of(t: TypeName) -> Result<Kind, String> {
     };
     let max = number(0);
     let fraction = number(0) as u32;
-    Ok(match (t.name.as_str(), large("text"), large("blob")) {
-        ("tinyint", ..) => integer(8),
-        ("smallint", ..) => integer(16),
-        ("mediumint", ..) => integer(24),
-        ("int", ..) => integer(32),
-        ("bigint", ..) => integer(64),
-        ("decimal", ..) => Kind::Decimal {
-            digits: max as u32,
-            scale: number(1) as u32,
-            is_unsigned: t.is_unsigned,
+    Ok(
+        match (type_name.name.as_str(), large("text"), large("blob")) {
+            ("tinyint", ..) => integer(8),
+            ("smallint", ..) => integer(16),
+            ("mediumint", ..) => integer(24),
+            ("int", ..) => integer(32),
+            ("bigint", ..) => integer(64),
+            ("decimal", ..) => Kind::Decimal {
+                digits: max as u32,
+                scale: number(1) as u32,
+                is_unsigned: type_name.is_unsigned,
+            },
+            ("float", ..) => Kind::Float,
+            ("double", ..) => Kind::Double,
+            (name @ ("char" | "varchar"), ..) => Kind::Text {
+                max,
+                counts_bytes: false,
+                is_fixed: name == "char",
+                collation: collation()?,
+            },
+            (_, Some(max), _) => Kind::Text {
+                max,
+                counts_bytes: true,
+                is_fixed: false,
+                collation: collation()?,
+            },
+            (name @ ("binary" | "varbinary"), ..) => Kind::Bytes {
+                max,
+                is_fixed: name == "binary",
+            },
+            (_, _, Some(max)) => Kind::Bytes {
+                max,
+                is_fixed: false,
+            },
+            ("date", ..) => Kind::Date,
+            ("datetime", ..) => Kind::DateTime { fraction },
+            ("timestamp", ..) => Kind::Timestamp { fraction },
+            ("time", ..) => Kind::Time { fraction },
+            ("year", ..) if max != 2 => Kind::Year,
+            ("bit", ..) => Kind::Bit,
+            ("enum" | "set", ..) if type_name.members.iter().any(String::is_empty) => {
+                return Err("an empty ENUM or SET member".to_string());
+            }
+            ("enum", ..) => Kind::Enum {
+                collation: collation()?,
+                members: type_name.members.clone(),
+            },
+            ("set", ..) => Kind::Set {
+                collation: collation()?,
+            },
+            ("json", ..) => Kind::Json,
+            ("uuid", ..) => Kind::Uuid,
+            (other, ..) => return Err(format!("the type {other}")),
         },
-        ("float", ..) => Kind::Float,
-        ("double", ..) => Kind::Double,
-        (name @ ("char" | "varchar"), ..) => Kind::Text {
-            max,
-            counts_bytes: false,
-            is_fixed: name == "char",
-            collation: collation()?,
-        },
-        (_, Some(max), _) => Kind::Text {
-            max,
-            counts_bytes: true,
-            is_fixed: false,
-            collation: collation()?,
-        },
-        (name @ ("binary" | "varbinary"), ..) => Kind::Bytes {
-            max,
-            is_fixed: name == "binary",
-        },
-        (_, _, Some(max)) => Kind::Bytes {
-            max,
-            is_fixed: false,
-        },
-        ("date", ..) => Kind::Date,
-        ("datetime", ..) => Kind::DateTime { fraction },
-        ("timestamp", ..) => Kind::Timestamp { fraction },
-        ("time", ..) => Kind::Time { fraction },
-        ("year", ..) if max != 2 => Kind::Year,
-        ("bit", ..) => Kind::Bit,
-        ("enum" | "set", ..) if t.members.iter().any(String::is_empty) => {
-            return Err("an empty ENUM or SET member".to_string());
-        }
-        ("enum", ..) => Kind::Enum {
-            collation: collation()?,
-            members: t.members.clone(),
-        },
-        ("set", ..) => Kind::Set {
-            collation: collation()?,
-        },
-        ("json", ..) => Kind::Json,
-        ("uuid", ..) => Kind::Uuid,
-        (other, ..) => return Err(format!("the type {other}")),
-    })
+    )
 }
 
-fn default_value(c: &mut Cursor<'_>, kind: &Kind) -> DefaultValue {
+fn default_value(cursor: &mut Cursor<'_>, kind: &Kind) -> DefaultValue {
     let ends = |c: &Cursor<'_>| c.peek().is_none_or(|t| t.kind == TokenKind::Word);
-    if c.eat("NULL") {
+    if cursor.eat("NULL") {
         return DefaultValue::Null;
     }
-    if c.eat("CURRENT_TIMESTAMP") {
-        let mut precision = *c;
+    if cursor.eat("CURRENT_TIMESTAMP") {
+        let mut precision = *cursor;
         let fraction = precision
             .eat_op(Op::LParen)
             .then(|| number(&mut precision))
             .flatten();
-        if c.is_op(Op::LParen) {
-            c.skip_group();
+        if cursor.is_op(Op::LParen) {
+            cursor.skip_group();
         }
         let is_exact = matches!(kind, Kind::DateTime { fraction: own } | Kind::Timestamp { fraction: own }
             if u64::from(*own) == fraction.unwrap_or(0));
-        return if is_exact && ends(c) {
+        return if is_exact && ends(cursor) {
             DefaultValue::Now
         } else {
             DefaultValue::Unknown
         };
     }
-    let sign = if c.eat_op(Op::Minus) { "-" } else { "" };
-    let text = match c.peek() {
-        Some(t) if t.kind == TokenKind::Str => c.string(),
+    let sign = if cursor.eat_op(Op::Minus) { "-" } else { "" };
+    let text = match cursor.peek() {
+        Some(t) if t.kind == TokenKind::Str => cursor.string(),
         Some(t) if matches!(t.kind, TokenKind::Int | TokenKind::Decimal) => {
-            c.next();
-            Some(format!("{sign}{}", String::from_utf8_lossy(c.bytes(t))))
+            cursor.next();
+            Some(format!(
+                "{sign}{}",
+                String::from_utf8_lossy(cursor.bytes(t))
+            ))
         }
         _ => None,
     };
-    text.filter(|_| ends(c))
+    text.filter(|_| ends(cursor))
         .map_or(DefaultValue::Unknown, DefaultValue::Literal)
 }
 
 /// Parses a column. Also returns true if it has a CHECK constraint that can fail for other columns' values.
 pub(super) fn parse(
-    mut c: Cursor<'_>,
+    mut cursor: Cursor<'_>,
     line: &str,
     collation: &str,
 ) -> Result<(PgColumn, bool), Obstacle> {
-    let name = c.spelling().ok_or("a definition that cannot be parsed")?;
+    let name = cursor
+        .spelling()
+        .ok_or("a definition that cannot be parsed")?;
     let refuse = |what: &str| Obstacle(format!("{what} of column {name}"));
-    let start = c.position();
-    let shown = type_name(&mut c, collation).ok_or_else(|| refuse("the type"))?;
+    let start = cursor.position();
+    let shown = type_name(&mut cursor, collation).ok_or_else(|| refuse("the type"))?;
     let is_rounded = shown.numbers.len() == 2 || shown.is_unsigned;
     let kind = kind_of(shown).map_err(|what| refuse(&what))?;
     let mut column = PgColumn {
@@ -193,15 +209,15 @@ pub(super) fn parse(
         definition: line[start..].to_string(),
     };
     let mut has_check = false;
-    while let Some(token) = c.peek() {
-        if c.eat_all(&["NOT", "NULL"]) {
+    while let Some(token) = cursor.peek() {
+        if cursor.eat_all(&["NOT", "NULL"]) {
             column.is_nullable = false;
             column.default = DefaultValue::Unknown;
-        } else if c.eat("DEFAULT") {
-            column.default = default_value(&mut c, &column.kind);
-        } else if c.is_word("GENERATED") || c.is_word("AS") {
+        } else if cursor.eat("DEFAULT") {
+            column.default = default_value(&mut cursor, &column.kind);
+        } else if cursor.is_word("GENERATED") || cursor.is_word("AS") {
             return Err(Obstacle(format!("the generated column {name}")));
-        } else if c.is_word("CHECK") {
+        } else if cursor.is_word("CHECK") {
             let check = &line[token.range().start..];
             let quoted = quote_name(&name);
             column.definition = line[start..token.range().start].to_string();
@@ -214,10 +230,10 @@ pub(super) fn parse(
             }
             break;
         } else {
-            column.is_auto_increment |= c.is_word("AUTO_INCREMENT");
-            column.is_touched_on_update |= c.is_word("UPDATE");
-            column.is_invisible |= c.is_word("INVISIBLE");
-            c.next();
+            column.is_auto_increment |= cursor.is_word("AUTO_INCREMENT");
+            column.is_touched_on_update |= cursor.is_word("UPDATE");
+            column.is_invisible |= cursor.is_word("INVISIBLE");
+            cursor.next();
         }
     }
     if line[start..].contains("nextval(") && column.default == DefaultValue::Unknown {

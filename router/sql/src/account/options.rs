@@ -48,20 +48,20 @@ const DEFAULTS: [&[&str]; 3] = [
 ];
 
 /// Parses `user [IDENTIFIED ...] [, ...] [options]`.
-pub(super) fn user_list(c: &mut Cursor<'_>) -> ParseResult<UserList> {
-    let users = list(c, |c| {
+pub(super) fn user_list(cursor: &mut Cursor<'_>) -> ParseResult<UserList> {
+    let users = list(cursor, |c| {
         let user = named_user(c)?;
         Ok((user, c.eat("IDENTIFIED").then(|| secret(c)).transpose()?))
     })?;
-    let default_roles = c
+    let default_roles = cursor
         .eat_all(&["DEFAULT", "ROLE"])
-        .then(|| role_choice(c))
+        .then(|| role_choice(cursor))
         .transpose()?;
     let mut options = Vec::new();
-    while !c.at_end() && !c.is_op(Op::Semicolon) {
-        if !DEFAULTS.iter().any(|words| c.eat_all(words)) {
-            c.eat("WITH");
-            options.push(option(c)?);
+    while !cursor.at_end() && !cursor.is_op(Op::Semicolon) {
+        if !DEFAULTS.iter().any(|words| cursor.eat_all(words)) {
+            cursor.eat("WITH");
+            options.push(option(cursor)?);
         }
     }
     Ok(UserList {
@@ -71,7 +71,7 @@ pub(super) fn user_list(c: &mut Cursor<'_>) -> ParseResult<UserList> {
     })
 }
 
-fn option(c: &mut Cursor<'_>) -> ParseResult<AccountOption> {
+fn option(cursor: &mut Cursor<'_>) -> ParseResult<AccountOption> {
     use AccountOption::*;
     let words = [
         "REQUIRE",
@@ -82,74 +82,78 @@ fn option(c: &mut Cursor<'_>) -> ParseResult<AccountOption> {
         "MAX_USER_CONNECTIONS",
         "GRANT",
     ];
-    Ok(match c.eat_one(&words).ok_or(SYNTAX)? {
-        "REQUIRE" => {
-            RequiresTls(c.eat_one(&["SSL", "NONE"]).ok_or("client certificates")? == "SSL")
-        }
-        "ACCOUNT" => Locked(c.eat_one(&["LOCK", "UNLOCK"]).ok_or(SYNTAX)? == "LOCK"),
-        "PASSWORD" if !c.eat("EXPIRE") => return Err("password history and verification"),
-        "PASSWORD" => match c.eat_one(&["NEVER", "DEFAULT", "INTERVAL"]) {
+    Ok(match cursor.eat_one(&words).ok_or(SYNTAX)? {
+        "REQUIRE" => RequiresTls(
+            cursor
+                .eat_one(&["SSL", "NONE"])
+                .ok_or("client certificates")?
+                == "SSL",
+        ),
+        "ACCOUNT" => Locked(cursor.eat_one(&["LOCK", "UNLOCK"]).ok_or(SYNTAX)? == "LOCK"),
+        "PASSWORD" if !cursor.eat("EXPIRE") => return Err("password history and verification"),
+        "PASSWORD" => match cursor.eat_one(&["NEVER", "DEFAULT", "INTERVAL"]) {
             None => Expired,
             Some("INTERVAL") => {
-                let days = number(c)?;
-                require(c.eat("DAY") && days > 0)?;
+                let days = number(cursor)?;
+                require(cursor.eat("DAY") && days > 0)?;
                 Lifetime(days)
             }
             Some(_) => Lifetime(0),
         },
-        "FAILED_LOGIN_ATTEMPTS" => FailedLoginsMax(number(c)?),
-        "PASSWORD_LOCK_TIME" if c.eat("UNBOUNDED") => LockTime(u32::MAX),
-        "PASSWORD_LOCK_TIME" => LockTime(number(c)?),
-        "MAX_USER_CONNECTIONS" => ConnectionsMax(number(c)?),
-        _ => require(c.eat("OPTION")).map(|()| GrantOption)?,
+        "FAILED_LOGIN_ATTEMPTS" => FailedLoginsMax(number(cursor)?),
+        "PASSWORD_LOCK_TIME" if cursor.eat("UNBOUNDED") => LockTime(u32::MAX),
+        "PASSWORD_LOCK_TIME" => LockTime(number(cursor)?),
+        "MAX_USER_CONNECTIONS" => ConnectionsMax(number(cursor)?),
+        _ => require(cursor.eat("OPTION")).map(|()| GrantOption)?,
     })
 }
 
-fn number(c: &mut Cursor<'_>) -> ParseResult<u32> {
-    let token = c
+fn number(cursor: &mut Cursor<'_>) -> ParseResult<u32> {
+    let token = cursor
         .next()
         .filter(|t| t.kind == TokenKind::Int)
         .ok_or(SYNTAX)?;
-    String::from_utf8_lossy(c.bytes(token))
+    String::from_utf8_lossy(cursor.bytes(token))
         .parse()
         .map_err(|_| SYNTAX)
 }
 
 /// Parses the authentication option after IDENTIFIED.
-fn secret(c: &mut Cursor<'_>) -> ParseResult<Secret> {
-    if c.eat("BY") {
-        let secret = if c.eat("PASSWORD") {
+fn secret(cursor: &mut Cursor<'_>) -> ParseResult<Secret> {
+    if cursor.eat("BY") {
+        let secret = if cursor.eat("PASSWORD") {
             Secret::Hash
         } else {
             Secret::Password
         };
-        return c
+        return cursor
             .string()
             .map(secret)
             .ok_or("passwords that are not plain string literals");
     }
-    c.eat_one(&["WITH", "VIA"]).ok_or(SYNTAX)?;
-    let plugin = c.name_or_string().ok_or(SYNTAX)?;
+    cursor.eat_one(&["WITH", "VIA"]).ok_or(SYNTAX)?;
+    let plugin = cursor.name_or_string().ok_or(SYNTAX)?;
     let plugins = ["mysql_native_password", "caching_sha2_password"];
     if !plugins.iter().any(|p| plugin.eq_ignore_ascii_case(p)) {
         return Err(
             "authentication plugins other than mysql_native_password and caching_sha2_password",
         );
     }
-    if c.eat("BY") {
-        return c.string().map(Secret::Password).ok_or(SYNTAX);
+    if cursor.eat("BY") {
+        return cursor.string().map(Secret::Password).ok_or(SYNTAX);
     }
-    c.eat_one(&["USING", "AS"])
+    cursor
+        .eat_one(&["USING", "AS"])
         .ok_or("a plugin without a password")?;
-    hash_or_password(c)
+    hash_or_password(cursor)
 }
 
 /// Parses `PASSWORD('text')` or a hash.
-pub(super) fn hash_or_password(c: &mut Cursor<'_>) -> ParseResult<Secret> {
-    if !c.eat("PASSWORD") {
-        return c.string().map(Secret::Hash).ok_or(SYNTAX);
+pub(super) fn hash_or_password(cursor: &mut Cursor<'_>) -> ParseResult<Secret> {
+    if !cursor.eat("PASSWORD") {
+        return cursor.string().map(Secret::Hash).ok_or(SYNTAX);
     }
-    require(c.eat_op(Op::LParen))?;
-    let text = c.string().ok_or(SYNTAX)?;
-    require(c.eat_op(Op::RParen)).map(|()| Secret::Password(text))
+    require(cursor.eat_op(Op::LParen))?;
+    let text = cursor.string().ok_or(SYNTAX)?;
+    require(cursor.eat_op(Op::RParen)).map(|()| Secret::Password(text))
 }

@@ -36,22 +36,22 @@ pub struct PrivilegeChange {
 }
 
 /// Parses the rest of a GRANT or REVOKE statement.
-pub(super) fn parse(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStatement> {
+pub(super) fn parse(cursor: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStatement> {
     let preposition = if revoke { "FROM" } else { "TO" };
-    let start = *c;
-    let privileges = list(c, privilege).unwrap_or_default();
-    if c.is_op(Op::LParen) {
+    let start = *cursor;
+    let privileges = list(cursor, privilege).unwrap_or_default();
+    if cursor.is_op(Op::LParen) {
         return Err("column privileges; grant SELECT on a view instead");
     }
-    if revoke && privileges == ["ALL", "GRANT OPTION"] && c.eat("FROM") {
-        return Ok(AccountStatement::RevokeAll(list(c, named_user)?));
+    if revoke && privileges == ["ALL", "GRANT OPTION"] && cursor.eat("FROM") {
+        return Ok(AccountStatement::RevokeAll(list(cursor, named_user)?));
     }
-    if privileges.is_empty() || !c.eat("ON") {
-        *c = start;
-        let roles = role_list(c)?;
-        require(c.eat(preposition))?;
-        let users = list(c, named_user)?;
-        let with_admin = !revoke && c.eat_all(&["WITH", "ADMIN", "OPTION"]);
+    if privileges.is_empty() || !cursor.eat("ON") {
+        *cursor = start;
+        let roles = role_list(cursor)?;
+        require(cursor.eat(preposition))?;
+        let users = list(cursor, named_user)?;
+        let with_admin = !revoke && cursor.eat_all(&["WITH", "ADMIN", "OPTION"]);
         return Ok(AccountStatement::Roles {
             revoke,
             roles,
@@ -59,9 +59,9 @@ pub(super) fn parse(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStat
             with_admin,
         });
     }
-    let target = target(c)?;
-    require(c.eat(preposition))?;
-    let grantees = options::user_list(c)?;
+    let target = target(cursor)?;
+    require(cursor.eat(preposition))?;
+    let grantees = options::user_list(cursor)?;
     let has_only_names =
         grantees.options.is_empty() && grantees.users.iter().all(|u| u.1.is_none());
     require(grantees.default_roles.is_none() && (!revoke || has_only_names))?;
@@ -73,41 +73,51 @@ pub(super) fn parse(c: &mut Cursor<'_>, revoke: bool) -> ParseResult<AccountStat
     }))
 }
 
-fn privilege(c: &mut Cursor<'_>) -> ParseResult<String> {
+fn privilege(cursor: &mut Cursor<'_>) -> ParseResult<String> {
     let mut words = Vec::new();
-    while let Some(word) = c.peek().filter(|t| t.kind == TokenKind::Word)
-        && !c.is_any(&["ON", "TO", "FROM"])
+    while let Some(word) = cursor.peek().filter(|t| t.kind == TokenKind::Word)
+        && !cursor.is_any(&["ON", "TO", "FROM"])
     {
-        words.push(String::from_utf8_lossy(c.bytes(word)).to_ascii_uppercase());
-        c.next();
+        words.push(String::from_utf8_lossy(cursor.bytes(word)).to_ascii_uppercase());
+        cursor.next();
     }
     require(!words.is_empty())?;
     Ok(words.join(" ").replace("ALL PRIVILEGES", "ALL"))
 }
 
-fn target(c: &mut Cursor<'_>) -> ParseResult<GrantTarget> {
-    let is_qualifier = c.is_op_at(1, Op::Dot);
+fn target(cursor: &mut Cursor<'_>) -> ParseResult<GrantTarget> {
+    let is_qualifier = cursor.is_op_at(1, Op::Dot);
     let kinds: &[&str] = if is_qualifier {
         &[]
     } else {
         &["PROCEDURE", "FUNCTION", "TABLE"]
     };
-    match c.eat_one(kinds) {
-        Some("PROCEDURE") => return c.object_name().map(GrantTarget::Procedure).ok_or(SYNTAX),
-        Some("FUNCTION") => return c.object_name().map(GrantTarget::Function).ok_or(SYNTAX),
+    match cursor.eat_one(kinds) {
+        Some("PROCEDURE") => {
+            return cursor
+                .object_name()
+                .map(GrantTarget::Procedure)
+                .ok_or(SYNTAX);
+        }
+        Some("FUNCTION") => {
+            return cursor
+                .object_name()
+                .map(GrantTarget::Function)
+                .ok_or(SYNTAX);
+        }
         _ => {}
     }
-    if c.eat_op(Op::Star) {
-        if !c.eat_op(Op::Dot) {
+    if cursor.eat_op(Op::Star) {
+        if !cursor.eat_op(Op::Dot) {
             return Ok(GrantTarget::Database(None));
         }
-        return require(c.eat_op(Op::Star)).map(|()| GrantTarget::Global);
+        return require(cursor.eat_op(Op::Star)).map(|()| GrantTarget::Global);
     }
-    let start = *c;
-    let database = c.name().ok_or(SYNTAX)?;
-    if !(c.eat_op(Op::Dot) && c.eat_op(Op::Star)) {
-        *c = start;
-        return c.object_name().map(GrantTarget::Table).ok_or(SYNTAX);
+    let start = *cursor;
+    let database = cursor.name().ok_or(SYNTAX)?;
+    if !(cursor.eat_op(Op::Dot) && cursor.eat_op(Op::Star)) {
+        *cursor = start;
+        return cursor.object_name().map(GrantTarget::Table).ok_or(SYNTAX);
     }
     // A server treats the name as a pattern. Here an underscore matches only itself.
     if database.replace("\\%", "").contains('%') {

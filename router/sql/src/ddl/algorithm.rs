@@ -90,29 +90,29 @@ impl AlterClauses {
         Some(out)
     }
 
-    fn read_wait(&mut self, c: &mut Cursor<'_>) -> bool {
-        let value = c.peek_at(1).filter(|_| c.is_word("WAIT"));
-        let seconds = value.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
+    fn read_wait(&mut self, cursor: &mut Cursor<'_>) -> bool {
+        let value = cursor.peek_at(1).filter(|_| cursor.is_word("WAIT"));
+        let seconds = value.and_then(|t| std::str::from_utf8(cursor.bytes(t)).ok()?.parse().ok());
         if seconds.is_some() {
-            *c = c.at(c.index + 2);
+            *cursor = cursor.at(cursor.index + 2);
         }
-        let seconds = seconds.or_else(|| c.eat("NOWAIT").then_some(0));
+        let seconds = seconds.or_else(|| cursor.eat("NOWAIT").then_some(0));
         self.wait_s = seconds.or(self.wait_s);
         seconds.is_some()
     }
 
-    fn read_drop(&mut self, mut c: Cursor<'_>) {
-        if !c.eat("DROP") {
+    fn read_drop(&mut self, mut cursor: Cursor<'_>) {
+        if !cursor.eat("DROP") {
             return;
         }
-        if c.eat_any(&NOT_COLUMNS) {
+        if cursor.eat_any(&NOT_COLUMNS) {
             self.drops_index = true;
             return;
         }
-        c.eat("COLUMN");
-        c.eat_all(&["IF", "EXISTS"]);
+        cursor.eat("COLUMN");
+        cursor.eat_all(&["IF", "EXISTS"]);
         self.dropped_columns
-            .extend(super::alter::column_name(&mut c));
+            .extend(super::alter::column_name(&mut cursor));
     }
 
     /// Consumes an ALGORITHM or LOCK clause, if the cursor is at one.

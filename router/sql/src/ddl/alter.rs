@@ -84,49 +84,49 @@ pub enum AlterAction {
 }
 
 /// Parses the rest of an ALTER statement.
-pub(super) fn parse(mut c: Cursor<'_>) -> Option<Ddl> {
-    if c.eat_any(&["DATABASE", "SCHEMA"]) {
-        return Some(Ddl::AlterDatabase(database_name(c)));
+pub(super) fn parse(mut cursor: Cursor<'_>) -> Option<Ddl> {
+    if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
+        return Some(Ddl::AlterDatabase(database_name(cursor)));
     }
-    c.eat_one(&["ONLINE", "IGNORE"]);
-    c.eat("IGNORE");
-    if c.eat("TABLE") {
-        let if_exists = c.eat_all(&["IF", "EXISTS"]);
-        let table = c.object_name()?;
-        super::eat_wait(&mut c)?;
+    cursor.eat_one(&["ONLINE", "IGNORE"]);
+    cursor.eat("IGNORE");
+    if cursor.eat("TABLE") {
+        let if_exists = cursor.eat_all(&["IF", "EXISTS"]);
+        let table = cursor.object_name()?;
+        super::eat_wait(&mut cursor)?;
         let maintains = ["ANALYZE", "CHECK", "OPTIMIZE", "REPAIR"];
-        if c.is_word_at(1, "PARTITION") && maintains.iter().any(|w| c.is_word(w)) {
+        if cursor.is_word_at(1, "PARTITION") && maintains.iter().any(|w| cursor.is_word(w)) {
             // Partition maintenance returns a result set.
             return Some(Ddl::Maintain(vec![table]));
         }
         return Some(Ddl::AlterTable {
             table,
             if_exists,
-            actions: actions(c),
+            actions: actions(cursor),
         });
     }
-    while !c.at_end() {
-        if c.eat("VIEW") {
-            return super::create_view(c, true);
+    while !cursor.at_end() {
+        if cursor.eat("VIEW") {
+            return super::create_view(cursor, true);
         }
-        if c.eat_any(&["PROCEDURE", "FUNCTION", "EVENT", "SEQUENCE", "SERVER"]) {
-            c.eat_all(&["IF", "EXISTS"]);
-            return Some(Ddl::Routine(c.object_name()?));
+        if cursor.eat_any(&["PROCEDURE", "FUNCTION", "EVENT", "SEQUENCE", "SERVER"]) {
+            cursor.eat_all(&["IF", "EXISTS"]);
+            return Some(Ddl::Routine(cursor.object_name()?));
         }
-        c.next();
+        cursor.next();
     }
     None
 }
 
 /// Returns the name after ALTER DATABASE, or `None` if the options follow directly.
-fn database_name(mut c: Cursor<'_>) -> Option<String> {
+fn database_name(mut cursor: Cursor<'_>) -> Option<String> {
     const RESERVED: [&str; 5] = ["DEFAULT", "CHARACTER", "CHAR", "COLLATE", "READ"];
     // These words can also be a database name, in which case an option follows.
     const UNRESERVED: [&str; 3] = ["CHARSET", "COMMENT", "ENCRYPTION"];
-    let is_any = |n, words: &[&str]| words.iter().any(|w| c.is_word_at(n, w));
+    let is_any = |n, words: &[&str]| words.iter().any(|w| cursor.is_word_at(n, w));
     let option_follows = is_any(1, &RESERVED) || is_any(1, &UNRESERVED);
     let is_option = is_any(0, &RESERVED) || is_any(0, &UNRESERVED) && !option_follows;
-    c.name().filter(|_| !is_option)
+    cursor.name().filter(|_| !is_option)
 }
 
 fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
@@ -135,48 +135,52 @@ fn actions(c: Cursor<'_>) -> Vec<AlterAction> {
 }
 
 /// Splits a comma-separated list, up to token `end`, into each item's start cursor and end index.
-pub(super) fn split_at_commas(mut c: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
+pub(super) fn split_at_commas(mut cursor: Cursor<'_>, end: usize) -> Vec<(Cursor<'_>, usize)> {
     let mut out = Vec::new();
-    while !c.at_end() && c.index < end {
-        let start = c;
-        c.skip_until(|c| c.index >= end || c.is_op(Op::Comma));
-        out.push((start, c.index));
-        c.eat_op(Op::Comma);
+    while !cursor.at_end() && cursor.index < end {
+        let start = cursor;
+        cursor.skip_until(|c| c.index >= end || c.is_op(Op::Comma));
+        out.push((start, cursor.index));
+        cursor.eat_op(Op::Comma);
     }
     out
 }
 
-fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
-    let mut out: Vec<_> = foreign_keys(c, end)
+fn action(mut cursor: Cursor<'_>, end: usize) -> Vec<AlterAction> {
+    let mut out: Vec<_> = foreign_keys(cursor, end)
         .into_iter()
         .map(AlterAction::ForeignKey)
         .collect();
-    out.extend(unique_keys(c, end).into_iter().map(AlterAction::UniqueKey));
-    out.extend(added_auto_increment(c, end).or_else(|| modified_auto_increment(c, end)));
-    out.extend(redefined(c, end).or_else(|| collation(c, end)));
-    out.extend(renamed(c));
-    if c.eat_any(&["DROP", "MODIFY", "CHANGE", "ALTER"]) {
-        if !c.is_any(&NOT_COLUMNS) && !c.is_word("PARTITION") {
-            c.eat("COLUMN");
-            c.eat_all(&["IF", "EXISTS"]);
-            out.extend(column_name(&mut c).map(AlterAction::Column));
+    out.extend(
+        unique_keys(cursor, end)
+            .into_iter()
+            .map(AlterAction::UniqueKey),
+    );
+    out.extend(added_auto_increment(cursor, end).or_else(|| modified_auto_increment(cursor, end)));
+    out.extend(redefined(cursor, end).or_else(|| collation(cursor, end)));
+    out.extend(renamed(cursor));
+    if cursor.eat_any(&["DROP", "MODIFY", "CHANGE", "ALTER"]) {
+        if !cursor.is_any(&NOT_COLUMNS) && !cursor.is_word("PARTITION") {
+            cursor.eat("COLUMN");
+            cursor.eat_all(&["IF", "EXISTS"]);
+            out.extend(column_name(&mut cursor).map(AlterAction::Column));
         }
-    } else if c.eat("RENAME") {
-        if c.eat("COLUMN") {
-            c.eat_all(&["IF", "EXISTS"]);
-            out.extend(column_name(&mut c).map(AlterAction::Column));
-        } else if !c.eat_any(&["INDEX", "KEY"]) {
-            c.eat_one(&["TO", "AS"]);
-            c.eat_op(Op::Eq);
-            out.extend(c.object_name().map(AlterAction::RenameTo));
+    } else if cursor.eat("RENAME") {
+        if cursor.eat("COLUMN") {
+            cursor.eat_all(&["IF", "EXISTS"]);
+            out.extend(column_name(&mut cursor).map(AlterAction::Column));
+        } else if !cursor.eat_any(&["INDEX", "KEY"]) {
+            cursor.eat_one(&["TO", "AS"]);
+            cursor.eat_op(Op::Eq);
+            out.extend(cursor.object_name().map(AlterAction::RenameTo));
         }
-    } else if c.eat("EXCHANGE") {
-        let word = (c.index..end).find(|i| c.at(*i).is_word("TABLE"));
-        let other = word.and_then(|i| c.at(i + 1).object_name());
+    } else if cursor.eat("EXCHANGE") {
+        let word = (cursor.index..end).find(|i| cursor.at(*i).is_word("TABLE"));
+        let other = word.and_then(|i| cursor.at(i + 1).object_name());
         out.push(AlterAction::ExchangePartition(other));
-    } else if c.eat("CONVERT") && c.eat_any(&["PARTITION", "TABLE"]) {
+    } else if cursor.eat("CONVERT") && cursor.eat_any(&["PARTITION", "TABLE"]) {
         out.push(AlterAction::ExchangePartition(None));
-    } else if !c.is_word("ADD") && (c.index..end).any(|i| is_rule_comment(c.at(i))) {
+    } else if !cursor.is_word("ADD") && (cursor.index..end).any(|i| is_rule_comment(cursor.at(i))) {
         // Table options need not be separated by commas.
         out.push(AlterAction::RuleComment);
     }
@@ -186,49 +190,51 @@ fn action(mut c: Cursor<'_>, end: usize) -> Vec<AlterAction> {
     out
 }
 
-fn redefined(mut c: Cursor<'_>, end: usize) -> Option<AlterAction> {
-    let tokens = TokenRange::new(c.index as u32, end as u32);
-    let verb = c.eat_one(&["MODIFY", "CHANGE"])?;
-    c.eat("COLUMN");
-    c.eat_all(&["IF", "EXISTS"]);
+fn redefined(mut cursor: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    let tokens = TokenRange::new(cursor.index as u32, end as u32);
+    let verb = cursor.eat_one(&["MODIFY", "CHANGE"])?;
+    cursor.eat("COLUMN");
+    cursor.eat_all(&["IF", "EXISTS"]);
     // A table-qualified column name would prevent validating the action on another table.
-    let mut plain_name = || c.spelling().filter(|_| !c.is_op(Op::Dot));
+    let mut plain_name = || cursor.spelling().filter(|_| !cursor.is_op(Op::Dot));
     let column = plain_name()?;
     let keeps_name = verb == "MODIFY" || plain_name()?.eq_ignore_ascii_case(&column);
     keeps_name.then_some(AlterAction::Redefined { column, tokens })
 }
 
-fn renamed(mut c: Cursor<'_>) -> Option<AlterAction> {
-    let is_rename = c.eat_all(&["RENAME", "COLUMN"]);
+fn renamed(mut cursor: Cursor<'_>) -> Option<AlterAction> {
+    let is_rename = cursor.eat_all(&["RENAME", "COLUMN"]);
     if !is_rename {
-        c.eat_one(&["CHANGE"])?;
-        c.eat("COLUMN");
+        cursor.eat_one(&["CHANGE"])?;
+        cursor.eat("COLUMN");
     }
-    c.eat_all(&["IF", "EXISTS"]);
-    let column = column_name(&mut c)?;
+    cursor.eat_all(&["IF", "EXISTS"]);
+    let column = column_name(&mut cursor)?;
     if is_rename {
-        c.eat("TO");
+        cursor.eat("TO");
     }
-    let name = column_name(&mut c).filter(|name| !name.eq_ignore_ascii_case(&column))?;
+    let name = column_name(&mut cursor).filter(|name| !name.eq_ignore_ascii_case(&column))?;
     Some(AlterAction::Renamed { column, name })
 }
 
-fn collation(c: Cursor<'_>, end: usize) -> Option<AlterAction> {
-    if c.is_word("CONVERT") && c.is_word_at(1, "TO") {
+fn collation(cursor: Cursor<'_>, end: usize) -> Option<AlterAction> {
+    if cursor.is_word("CONVERT") && cursor.is_word_at(1, "TO") {
         return Some(AlterAction::Converted);
     }
-    let has = |word: &&str| (c.index..end).any(|i| c.at(i).is_word(word));
-    let of_column = c.is_any(&["ADD", "MODIFY", "CHANGE", "ALTER"]);
+    let has = |word: &&str| (cursor.index..end).any(|i| cursor.at(i).is_word(word));
+    let of_column = cursor.is_any(&["ADD", "MODIFY", "CHANGE", "ALTER"]);
     let is_option = !of_column && ["CHARSET", "CHARACTER", "CHAR", "COLLATE"].iter().any(has);
     is_option.then_some(AlterAction::DefaultCollation)
 }
 
-fn is_rule_comment(mut c: Cursor<'_>) -> bool {
-    if !c.eat("COMMENT") {
+fn is_rule_comment(mut cursor: Cursor<'_>) -> bool {
+    if !cursor.eat("COMMENT") {
         return false;
     }
-    c.eat_op(Op::Eq);
-    c.string().is_some_and(|text| super::is_rule_text(&text))
+    cursor.eat_op(Op::Eq);
+    cursor
+        .string()
+        .is_some_and(|text| super::is_rule_text(&text))
 }
 
 /// Consumes a column name, which may start with a dot here.
@@ -243,31 +249,34 @@ fn is_non_column_definition(c: &Cursor<'_>) -> bool {
 }
 
 /// Returns the column that an action defines, and leaves the cursor after its name.
-fn defined_column(c: &mut Cursor<'_>) -> Option<String> {
-    let verb = c.eat_one(&["ADD", "MODIFY", "CHANGE"])?;
-    if is_non_column_definition(c) {
+fn defined_column(cursor: &mut Cursor<'_>) -> Option<String> {
+    let verb = cursor.eat_one(&["ADD", "MODIFY", "CHANGE"])?;
+    if is_non_column_definition(cursor) {
         return None;
     }
-    c.eat("COLUMN");
-    c.eat_all(&["IF", "NOT", "EXISTS"]);
-    c.eat_all(&["IF", "EXISTS"]);
-    let name = column_name(c)?;
+    cursor.eat("COLUMN");
+    cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+    cursor.eat_all(&["IF", "EXISTS"]);
+    let name = column_name(cursor)?;
     if verb == "CHANGE" {
-        column_name(c)?;
+        column_name(cursor)?;
     }
     Some(name)
 }
 
 /// True if an action defines a column as SERIAL, which implies AUTO_INCREMENT and UNIQUE.
-fn is_serial(mut c: Cursor<'_>, end: usize) -> bool {
-    let mut after_name = c;
+fn is_serial(mut cursor: Cursor<'_>, end: usize) -> bool {
+    let mut after_name = cursor;
     let mut found = defined_column(&mut after_name).is_some() && after_name.is_word("SERIAL");
-    while !found && c.index < end {
+    while !found && cursor.index < end {
         // ADD (a INT, b SERIAL)
-        let is_listed = (c.is_op(Op::LParen) || c.is_op(Op::Comma)) && c.is_word_at(2, "SERIAL");
+        let is_listed =
+            (cursor.is_op(Op::LParen) || cursor.is_op(Op::Comma)) && cursor.is_word_at(2, "SERIAL");
         found = is_listed
-            || c.is_word("SERIAL") && c.is_word_at(1, "DEFAULT") && c.is_word_at(2, "VALUE");
-        c.next();
+            || cursor.is_word("SERIAL")
+                && cursor.is_word_at(1, "DEFAULT")
+                && cursor.is_word_at(2, "VALUE");
+        cursor.next();
     }
     found
 }
@@ -291,18 +300,18 @@ fn modified_auto_increment(start: Cursor<'_>, end: usize) -> Option<AlterAction>
 }
 
 /// Returns the fully indexed columns of each UNIQUE or PRIMARY KEY in an ADD, MODIFY or CHANGE action.
-fn unique_keys(mut c: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
-    let mut after_name = c;
+fn unique_keys(mut cursor: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
+    let mut after_name = cursor;
     if let Some(column) = defined_column(&mut after_name) {
         return Vec::from_iter(is_unique(after_name, end).then(|| vec![column]));
     }
-    if !c.eat("ADD") {
+    if !cursor.eat("ADD") {
         return Vec::new();
     }
-    c.eat("COLUMN");
-    c.eat_all(&["IF", "NOT", "EXISTS"]);
-    if !c.eat_op(Op::LParen) {
-        return Vec::from_iter(unique_index(c, end));
+    cursor.eat("COLUMN");
+    cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+    if !cursor.eat_op(Op::LParen) {
+        return Vec::from_iter(unique_index(cursor, end));
     }
     // ADD (a INT KEY, UNIQUE (b))
     let item = |(mut c, end): (Cursor<'_>, usize)| {
@@ -314,7 +323,7 @@ fn unique_keys(mut c: Cursor<'_>, end: usize) -> Vec<Vec<String>> {
                 .map(|name| vec![name])
         }
     };
-    split_at_commas(c, end)
+    split_at_commas(cursor, end)
         .into_iter()
         .filter_map(item)
         .collect()
@@ -328,44 +337,47 @@ fn is_unique(c: Cursor<'_>, end: usize) -> bool {
 }
 
 /// Returns the fully indexed columns of a unique index (empty if they cannot be parsed).
-fn unique_index(mut c: Cursor<'_>, end: usize) -> Option<Vec<String>> {
-    while !(c.eat("UNIQUE") || c.eat_all(&["PRIMARY", "KEY"])) {
-        c.next().filter(|_| c.index < end)?;
+fn unique_index(mut cursor: Cursor<'_>, end: usize) -> Option<Vec<String>> {
+    while !(cursor.eat("UNIQUE") || cursor.eat_all(&["PRIMARY", "KEY"])) {
+        cursor.next().filter(|_| cursor.index < end)?;
     }
-    while c.index < end && !c.is_op(Op::LParen) {
-        c.next();
+    while cursor.index < end && !cursor.is_op(Op::LParen) {
+        cursor.next();
     }
-    Some(c.fully_indexed_columns().unwrap_or_default())
+    Some(cursor.fully_indexed_columns().unwrap_or_default())
 }
 
 /// Parses every REFERENCES clause between the cursor and token `end`.
-pub(super) fn foreign_keys(mut c: Cursor<'_>, end: usize) -> Vec<ForeignKeyClause> {
+pub(super) fn foreign_keys(mut cursor: Cursor<'_>, end: usize) -> Vec<ForeignKeyClause> {
     let mut out = Vec::new();
     let mut columns = Vec::new();
-    while c.index < end {
-        if c.eat_all(&["FOREIGN", "KEY"]) {
-            c.eat_all(&["IF", "NOT", "EXISTS"]);
-            if !c.is_op(Op::LParen) {
-                c.name();
+    while cursor.index < end {
+        if cursor.eat_all(&["FOREIGN", "KEY"]) {
+            cursor.eat_all(&["IF", "NOT", "EXISTS"]);
+            if !cursor.is_op(Op::LParen) {
+                cursor.name();
             }
-            columns = c.key_columns().unwrap_or_default();
-        } else if c.is_word("REFERENCES") {
-            out.extend(references(&mut c, std::mem::take(&mut columns)));
+            columns = cursor.key_columns().unwrap_or_default();
+        } else if cursor.is_word("REFERENCES") {
+            out.extend(references(&mut cursor, std::mem::take(&mut columns)));
         } else {
-            c.next();
+            cursor.next();
         }
     }
     out
 }
 
 /// Consumes the REFERENCES clause of a foreign key on `columns`.
-pub(super) fn references(c: &mut Cursor<'_>, columns: Vec<String>) -> Option<ForeignKeyClause> {
-    let table = c.eat("REFERENCES").then(|| c.object_name())??;
-    let referred = c.key_columns().unwrap_or_default();
-    if c.eat("MATCH") {
-        c.next();
+pub(super) fn references(
+    cursor: &mut Cursor<'_>,
+    columns: Vec<String>,
+) -> Option<ForeignKeyClause> {
+    let table = cursor.eat("REFERENCES").then(|| cursor.object_name())??;
+    let referred = cursor.key_columns().unwrap_or_default();
+    if cursor.eat("MATCH") {
+        cursor.next();
     }
-    let (on_update, on_delete) = reference_actions(c);
+    let (on_update, on_delete) = reference_actions(cursor);
     Some(ForeignKeyClause {
         columns,
         table,
@@ -376,21 +388,21 @@ pub(super) fn references(c: &mut Cursor<'_>, columns: Vec<String>) -> Option<For
 }
 
 /// Parses the ON UPDATE and ON DELETE clauses of a foreign key, in either order.
-fn reference_actions(c: &mut Cursor<'_>) -> (ReferenceAction, ReferenceAction) {
+fn reference_actions(cursor: &mut Cursor<'_>) -> (ReferenceAction, ReferenceAction) {
     let (mut on_update, mut on_delete) = Default::default();
     loop {
         let slot = match () {
-            () if c.eat_all(&["ON", "UPDATE"]) => &mut on_update,
-            () if c.eat_all(&["ON", "DELETE"]) => &mut on_delete,
+            () if cursor.eat_all(&["ON", "UPDATE"]) => &mut on_update,
+            () if cursor.eat_all(&["ON", "DELETE"]) => &mut on_delete,
             () => return (on_update, on_delete),
         };
         *slot = match () {
-            () if c.eat("CASCADE") => ReferenceAction::Cascade,
-            () if c.eat_all(&["SET", "NULL"]) => ReferenceAction::SetNull,
-            () if c.eat_all(&["SET", "DEFAULT"]) => ReferenceAction::SetDefault,
+            () if cursor.eat("CASCADE") => ReferenceAction::Cascade,
+            () if cursor.eat_all(&["SET", "NULL"]) => ReferenceAction::SetNull,
+            () if cursor.eat_all(&["SET", "DEFAULT"]) => ReferenceAction::SetDefault,
             () => {
-                c.eat("RESTRICT");
-                c.eat_all(&["NO", "ACTION"]);
+                cursor.eat("RESTRICT");
+                cursor.eat_all(&["NO", "ACTION"]);
                 ReferenceAction::Restrict
             }
         };

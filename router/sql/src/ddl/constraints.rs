@@ -63,23 +63,23 @@ impl ConstraintClauses {
         out
     }
 
-    fn statement(&mut self, mut c: Cursor<'_>) -> Option<()> {
-        let verb = c.eat_one(&["CREATE", "ALTER"])?;
+    fn statement(&mut self, mut cursor: Cursor<'_>) -> Option<()> {
+        let verb = cursor.eat_one(&["CREATE", "ALTER"])?;
         let options = ["OR", "REPLACE", "TEMPORARY", "ONLINE", "IGNORE"];
-        while c.eat_any(&options) {}
-        c.eat_one(&["TABLE"])?;
-        eat_condition(&mut c);
-        c.object_name()?;
+        while cursor.eat_any(&options) {}
+        cursor.eat_one(&["TABLE"])?;
+        eat_condition(&mut cursor);
+        cursor.object_name()?;
         if verb == "CREATE" {
-            self.items = self.definitions(c)?;
+            self.items = self.definitions(cursor)?;
             return Some(());
         }
-        super::eat_wait(&mut c)?;
-        let mut last = c;
+        super::eat_wait(&mut cursor)?;
+        let mut last = cursor;
         while !last.at_end() {
             last.next();
         }
-        for (action, end) in split_at_commas(c, last.index) {
+        for (action, end) in split_at_commas(cursor, last.index) {
             self.items.push(action.index..end);
             self.action(action, action.index..end);
         }
@@ -87,119 +87,122 @@ impl ConstraintClauses {
     }
 
     /// Parses definitions in parentheses, and returns their token ranges.
-    fn definitions(&mut self, c: Cursor<'_>) -> Option<Vec<Range<usize>>> {
-        let mut after = c;
-        c.is_op(Op::LParen).then(|| after.skip_group())??;
+    fn definitions(&mut self, cursor: Cursor<'_>) -> Option<Vec<Range<usize>>> {
+        let mut after = cursor;
+        cursor.is_op(Op::LParen).then(|| after.skip_group())??;
         let mut items = Vec::new();
-        for (item, end) in split_at_commas(c.at(c.index + 1), after.index - 1) {
+        for (item, end) in split_at_commas(cursor.at(cursor.index + 1), after.index - 1) {
             items.push(item.index..end);
             self.definition(item, item.index..end);
         }
         Some(items)
     }
 
-    fn action(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
-        let verb = c.eat_one(&["ADD", "DROP", "MODIFY", "CHANGE", "RENAME"])?;
-        if verb == "DROP" && (c.eat_all(&["FOREIGN", "KEY"]) || c.eat("CONSTRAINT")) {
-            eat_condition(&mut c);
-            let name = c.spelling()?;
-            self.dropped.push((name, item.start..c.index));
+    fn action(&mut self, mut cursor: Cursor<'_>, item: Range<usize>) -> Option<()> {
+        let verb = cursor.eat_one(&["ADD", "DROP", "MODIFY", "CHANGE", "RENAME"])?;
+        if verb == "DROP" && (cursor.eat_all(&["FOREIGN", "KEY"]) || cursor.eat("CONSTRAINT")) {
+            eat_condition(&mut cursor);
+            let name = cursor.spelling()?;
+            self.dropped.push((name, item.start..cursor.index));
             return Some(());
         }
-        let is_column = c.eat("COLUMN");
-        eat_condition(&mut c);
+        let is_column = cursor.eat("COLUMN");
+        eat_condition(&mut cursor);
         let others = ["INDEX", "KEY", "PRIMARY", "CHECK", "PARTITION"];
         match verb {
-            "ADD" if c.is_op(Op::LParen) => drop(self.definitions(c)?),
-            "ADD" => self.definition(c, item)?,
-            "MODIFY" => self.column(c, item)?,
+            "ADD" if cursor.is_op(Op::LParen) => drop(self.definitions(cursor)?),
+            "ADD" => self.definition(cursor, item)?,
+            "MODIFY" => self.column(cursor, item)?,
             "CHANGE" => {
-                let old = c.spelling()?;
-                self.renamed_columns.push((old, c.at(c.index).spelling()?));
-                self.column(c, item)?;
+                let old = cursor.spelling()?;
+                self.renamed_columns
+                    .push((old, cursor.at(cursor.index).spelling()?));
+                self.column(cursor, item)?;
             }
             "RENAME" if is_column => {
-                let old = c.spelling()?;
-                c.eat("TO");
-                self.renamed_columns.push((old, c.spelling()?));
+                let old = cursor.spelling()?;
+                cursor.eat("TO");
+                self.renamed_columns.push((old, cursor.spelling()?));
             }
-            "DROP" if c.eat_one(&others).is_none() => self.dropped_columns.push(c.spelling()?),
+            "DROP" if cursor.eat_one(&others).is_none() => {
+                self.dropped_columns.push(cursor.spelling()?)
+            }
             _ => {}
         }
         Some(())
     }
 
-    fn definition(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
-        let start = c.index;
+    fn definition(&mut self, mut cursor: Cursor<'_>, item: Range<usize>) -> Option<()> {
+        let start = cursor.index;
         let mut name = None;
         let kinds = ["FOREIGN", "UNIQUE", "PRIMARY", "CHECK"];
-        if c.eat("CONSTRAINT") && !kinds.iter().any(|kind| c.is_word(kind)) {
-            eat_condition(&mut c);
-            name = c.spelling();
+        if cursor.eat("CONSTRAINT") && !kinds.iter().any(|kind| cursor.is_word(kind)) {
+            eat_condition(&mut cursor);
+            name = cursor.spelling();
         }
-        let keyword = Some(c.index);
-        if c.eat_all(&["FOREIGN", "KEY"]) {
-            let if_not_exists = eat_condition(&mut c);
-            let index_name = c.spelling();
-            let columns = c.key_columns()?;
-            let clause = references(&mut c, columns)?;
+        let keyword = Some(cursor.index);
+        if cursor.eat_all(&["FOREIGN", "KEY"]) {
+            let if_not_exists = eat_condition(&mut cursor);
+            let index_name = cursor.spelling();
+            let columns = cursor.key_columns()?;
+            let clause = references(&mut cursor, columns)?;
             self.added.push(AddedForeignKey {
                 clause,
                 name,
                 index_name,
                 if_not_exists,
-                tokens: start..c.index,
+                tokens: start..cursor.index,
                 keyword,
                 item,
             });
-        } else if let Some(kind) = c.eat_one(&["PRIMARY", "UNIQUE", "KEY", "INDEX"]) {
-            let open = (c.index..item.end).find(|i| c.at(*i).is_op(Op::LParen))?;
-            let columns = c.at(open).fully_indexed_columns()?;
+        } else if let Some(kind) = cursor.eat_one(&["PRIMARY", "UNIQUE", "KEY", "INDEX"]) {
+            let open = (cursor.index..item.end).find(|i| cursor.at(*i).is_op(Op::LParen))?;
+            let columns = cursor.at(open).fully_indexed_columns()?;
             if kind == "PRIMARY" {
                 self.not_null.extend(columns.clone());
             }
             let is_unique = matches!(kind, "PRIMARY" | "UNIQUE");
             self.indexes.push(DeclaredIndex { columns, is_unique });
-        } else if !c.eat_any(&["CHECK", "FULLTEXT", "SPATIAL"]) {
-            self.column(c, item)?;
+        } else if !cursor.eat_any(&["CHECK", "FULLTEXT", "SPATIAL"]) {
+            self.column(cursor, item)?;
         }
         Some(())
     }
 
-    fn column(&mut self, mut c: Cursor<'_>, item: Range<usize>) -> Option<()> {
-        let column = c.spelling()?;
+    fn column(&mut self, mut cursor: Cursor<'_>, item: Range<usize>) -> Option<()> {
+        let column = cursor.spelling()?;
         self.columns.push(column.clone());
-        while c.index < item.end {
-            let start = c.index;
-            let is_unique = c.eat_all(&["UNIQUE", "KEY"]) || c.eat("UNIQUE");
-            let is_primary = c.eat_any(&["KEY", "SERIAL"]);
+        while cursor.index < item.end {
+            let start = cursor.index;
+            let is_unique = cursor.eat_all(&["UNIQUE", "KEY"]) || cursor.eat("UNIQUE");
+            let is_primary = cursor.eat_any(&["KEY", "SERIAL"]);
             if is_unique || is_primary {
                 let columns = vec![column.clone()];
                 let is_unique = true;
                 self.indexes.push(DeclaredIndex { columns, is_unique });
             }
-            if is_primary || c.eat_all(&["NOT", "NULL"]) || c.eat("AUTO_INCREMENT") {
+            if is_primary || cursor.eat_all(&["NOT", "NULL"]) || cursor.eat("AUTO_INCREMENT") {
                 self.not_null.push(column.clone());
             }
-            if c.index > start {
+            if cursor.index > start {
                 continue;
             }
-            let is_named = c.eat("CONSTRAINT") && !c.is_word("REFERENCES");
-            let name = is_named.then(|| c.spelling()).flatten();
-            if let Some(clause) = references(&mut c, vec![column.clone()]) {
+            let is_named = cursor.eat("CONSTRAINT") && !cursor.is_word("REFERENCES");
+            let name = is_named.then(|| cursor.spelling()).flatten();
+            if let Some(clause) = references(&mut cursor, vec![column.clone()]) {
                 self.added.push(AddedForeignKey {
                     clause,
                     name,
                     index_name: None,
                     if_not_exists: false,
-                    tokens: start..c.index,
+                    tokens: start..cursor.index,
                     keyword: None,
                     item: item.clone(),
                 });
-            } else if c.is_op(Op::LParen) {
-                c.skip_group()?;
+            } else if cursor.is_op(Op::LParen) {
+                cursor.skip_group()?;
             } else {
-                c.next()?;
+                cursor.next()?;
             }
         }
         Some(())

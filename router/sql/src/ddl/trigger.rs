@@ -19,33 +19,33 @@ pub struct TriggerHead {
 }
 
 /// Parses the head of CREATE TRIGGER; returns `None` for other statements.
-pub fn trigger(mut c: Cursor<'_>) -> Option<TriggerHead> {
-    c.expect_word("CREATE")?;
-    let replaces = c.is_word("OR");
+pub fn trigger(mut cursor: Cursor<'_>) -> Option<TriggerHead> {
+    cursor.expect_word("CREATE")?;
+    let replaces = cursor.is_word("OR");
     // OR REPLACE and DEFINER = user@host come first.
-    while !c.eat("TRIGGER") {
-        if c.is_word("PROCEDURE") || c.is_word("FUNCTION") || c.is_word("EVENT") {
+    while !cursor.eat("TRIGGER") {
+        if cursor.is_word("PROCEDURE") || cursor.is_word("FUNCTION") || cursor.is_word("EVENT") {
             return None;
         }
-        c.next()?;
+        cursor.next()?;
     }
-    let may_exist = c.eat_all(&["IF", "NOT", "EXISTS"]) || replaces;
-    let name = c.trigger_name()?;
+    let may_exist = cursor.eat_all(&["IF", "NOT", "EXISTS"]) || replaces;
+    let name = cursor.trigger_name()?;
     let mut event = Vec::new();
-    while !c.eat("ON") {
-        let word = c.next()?;
-        event.push(String::from_utf8_lossy(c.bytes(word)).to_ascii_uppercase());
+    while !cursor.eat("ON") {
+        let word = cursor.next()?;
+        event.push(String::from_utf8_lossy(cursor.bytes(word)).to_ascii_uppercase());
     }
-    let table = c.object_name()?;
-    c.eat_all(&["FOR", "EACH", "ROW"]);
-    if c.eat_any(&["FOLLOWS", "PRECEDES"]) {
-        c.object_name()?;
+    let table = cursor.object_name()?;
+    cursor.eat_all(&["FOR", "EACH", "ROW"]);
+    if cursor.eat_any(&["FOLLOWS", "PRECEDES"]) {
+        cursor.object_name()?;
     }
     Some(TriggerHead {
         name,
         event: event.join(" "),
         table,
-        body: c.position(),
+        body: cursor.position(),
         may_exist,
     })
 }

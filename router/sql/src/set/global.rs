@@ -10,9 +10,9 @@ pub(super) fn assignments(c: Cursor<'_>) -> Vec<Assignment> {
 }
 
 /// True for literals, operators and `@@global.name`.
-fn is_session_independent(c: Cursor<'_>, token: Token) -> bool {
+fn is_session_independent(cursor: Cursor<'_>, token: Token) -> bool {
     match token.kind {
-        TokenKind::SysVar => c
+        TokenKind::SysVar => cursor
             .bytes(token)
             .to_ascii_lowercase()
             .starts_with(b"@@global."),
@@ -21,10 +21,10 @@ fn is_session_independent(c: Cursor<'_>, token: Token) -> bool {
     }
 }
 
-fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
+fn read(mut cursor: Cursor<'_>) -> Option<Vec<Assignment>> {
     // GLOBAL also applies to the assignments that follow.
     let mut global = false;
-    let assignments = c.list(|c| {
+    let assignments = cursor.list(|c| {
         global |= c.eat("GLOBAL");
         let t = c.peek()?;
         let name = match t.kind {
@@ -51,5 +51,5 @@ fn read(mut c: Cursor<'_>) -> Option<Vec<Assignment>> {
             kind,
         })
     })?;
-    c.at_end().then_some(assignments)
+    cursor.at_end().then_some(assignments)
 }

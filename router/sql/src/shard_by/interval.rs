@@ -35,16 +35,16 @@ pub struct IntervalOption {
 
 impl IntervalOption {
     /// Parses the option after the word INTERVAL.
-    pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Self, ClauseError> {
+    pub(super) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ClauseError> {
         require(
-            c.eat_op(Op::LParen),
-            c,
+            cursor.eat_op(Op::LParen),
+            cursor,
             "a period in parentheses: INTERVAL (1 MONTH)",
         )?;
-        let every = period(c)?;
+        let every = period(cursor)?;
         require(
-            c.eat_op(Op::RParen),
-            c,
+            cursor.eat_op(Op::RParen),
+            cursor,
             "the closing parenthesis of the period",
         )?;
         let mut option = Self {
@@ -57,13 +57,16 @@ impl IntervalOption {
             expire_after: None,
         };
         loop {
-            if c.eat_all(&["STORE", "IN"]) {
-                option.shards =
-                    expect_some(c.name_list(), c, "a list of shards: STORE IN (s1, s2)")?;
-            } else if c.eat("PRECREATE") {
-                option.precreate = count(c)?;
-            } else if c.eat_all(&["EXPIRE", "AFTER"]) {
-                option.expire_after = Some(period(c)?);
+            if cursor.eat_all(&["STORE", "IN"]) {
+                option.shards = expect_some(
+                    cursor.name_list(),
+                    cursor,
+                    "a list of shards: STORE IN (s1, s2)",
+                )?;
+            } else if cursor.eat("PRECREATE") {
+                option.precreate = count(cursor)?;
+            } else if cursor.eat_all(&["EXPIRE", "AFTER"]) {
+                option.expire_after = Some(period(cursor)?);
             } else {
                 return Ok(option);
             }
@@ -71,23 +74,25 @@ impl IntervalOption {
     }
 }
 
-fn count(c: &mut Cursor<'_>) -> Result<u32, ClauseError> {
-    let token = c.peek().filter(|t| t.kind == TokenKind::Int);
-    let count = token.and_then(|t| std::str::from_utf8(c.bytes(t)).ok()?.parse().ok());
+fn count(cursor: &mut Cursor<'_>) -> Result<u32, ClauseError> {
+    let token = cursor.peek().filter(|t| t.kind == TokenKind::Int);
+    let count = token.and_then(|t| std::str::from_utf8(cursor.bytes(t)).ok()?.parse().ok());
     let count = count.filter(|n| (1..=COUNT_MAX).contains(n));
-    let count = expect_some(count, c, "an integer from 1 to 9999")?;
-    c.next();
+    let count = expect_some(count, cursor, "an integer from 1 to 9999")?;
+    cursor.next();
     Ok(count)
 }
 
-fn period(c: &mut Cursor<'_>) -> Result<RulePeriod, ClauseError> {
-    let count = count(c)?;
-    let period = c.eat_one(&["DAY", "MONTH", "YEAR"]).map(|unit| match unit {
-        "DAY" => RulePeriod::Days(count),
-        "MONTH" => RulePeriod::Months(count),
-        _ => RulePeriod::Months(COUNT_MAX.min(count * 12)),
-    });
-    expect_some(period, c, "DAY, MONTH or YEAR")
+fn period(cursor: &mut Cursor<'_>) -> Result<RulePeriod, ClauseError> {
+    let count = count(cursor)?;
+    let period = cursor
+        .eat_one(&["DAY", "MONTH", "YEAR"])
+        .map(|unit| match unit {
+            "DAY" => RulePeriod::Days(count),
+            "MONTH" => RulePeriod::Months(count),
+            _ => RulePeriod::Months(COUNT_MAX.min(count * 12)),
+        });
+    expect_some(period, cursor, "DAY, MONTH or YEAR")
 }
 
 impl fmt::Display for RulePeriod {

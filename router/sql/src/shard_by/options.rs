@@ -45,17 +45,17 @@ pub struct ForeignKeyOption {
 
 impl ForeignKeyOption {
     /// Consumes the option if it is next.
-    pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Option<Self>, ClauseError> {
-        if !c.eat_all(&["FOREIGN", "KEY"]) {
+    pub(super) fn parse(cursor: &mut Cursor<'_>) -> Result<Option<Self>, ClauseError> {
+        if !cursor.eat_all(&["FOREIGN", "KEY"]) {
             return Ok(None);
         }
         let columns = expect_some(
-            c.name_list(),
-            c,
+            cursor.name_list(),
+            cursor,
             "the referencing columns: FOREIGN KEY (order_id)",
         )?;
-        let mode = ForeignKeyMode::parse(c, ForeignKeyMode::NotEnforcedWithoutCascade);
-        let mode = expect_some(mode, c, "COLOCATED, or NOT ENFORCED [WITHOUT CASCADE]")?;
+        let mode = ForeignKeyMode::parse(cursor, ForeignKeyMode::NotEnforcedWithoutCascade);
+        let mode = expect_some(mode, cursor, "COLOCATED, or NOT ENFORCED [WITHOUT CASCADE]")?;
         Ok(Some(Self { columns, mode }))
     }
 }
@@ -74,24 +74,27 @@ pub struct RuleOptions {
 }
 
 impl RuleOptions {
-    pub(super) fn parse(c: &mut Cursor<'_>) -> Result<Self, ClauseError> {
+    pub(super) fn parse(cursor: &mut Cursor<'_>) -> Result<Self, ClauseError> {
         let mut options = Self::default();
         loop {
-            if c.eat_all(&["AUTO_INCREMENT", "PER", "PROXY"]) {
+            if cursor.eat_all(&["AUTO_INCREMENT", "PER", "PROXY"]) {
                 options.per_proxy_ids = true;
                 continue;
             }
-            if c.eat("INTERVAL") {
-                options.interval = Some(IntervalOption::parse(c)?);
+            if cursor.eat("INTERVAL") {
+                options.interval = Some(IntervalOption::parse(cursor)?);
                 continue;
             }
-            if c.eat_all(&["TRUST", "UNIQUE"]) {
-                let columns =
-                    expect_some(c.name_list(), c, "the columns to trust: TRUST UNIQUE (id)")?;
+            if cursor.eat_all(&["TRUST", "UNIQUE"]) {
+                let columns = expect_some(
+                    cursor.name_list(),
+                    cursor,
+                    "the columns to trust: TRUST UNIQUE (id)",
+                )?;
                 options.trusted_unique.push(columns);
                 continue;
             }
-            if let Some(key) = ForeignKeyOption::parse(c)? {
+            if let Some(key) = ForeignKeyOption::parse(cursor)? {
                 options.foreign_keys.push(key);
                 continue;
             }

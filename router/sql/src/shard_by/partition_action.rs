@@ -58,26 +58,26 @@ pub enum PartitionAction {
 
 impl PartitionAction {
     /// Parses a whole statement. Returns `None` unless it is an ALTER TABLE with one of these actions.
-    pub fn parse(mut c: Cursor<'_>) -> Option<Result<Self, ClauseError>> {
-        c.expect_word("ALTER")?;
-        c.eat("ONLINE");
-        c.expect_word("TABLE")?;
-        c.eat_all(&["IF", "EXISTS"]);
-        c.object_name()?;
-        eat_wait(&mut c)?;
+    pub fn parse(mut cursor: Cursor<'_>) -> Option<Result<Self, ClauseError>> {
+        cursor.expect_word("ALTER")?;
+        cursor.eat("ONLINE");
+        cursor.expect_word("TABLE")?;
+        cursor.eat_all(&["IF", "EXISTS"]);
+        cursor.object_name()?;
+        eat_wait(&mut cursor)?;
         // These actions copy no table and lock none.
-        while c.eat_any(&["ALGORITHM", "LOCK"]) {
-            c.eat_op(Op::Eq);
-            c.next();
-            c.eat_op(Op::Comma);
+        while cursor.eat_any(&["ALGORITHM", "LOCK"]) {
+            cursor.eat_op(Op::Eq);
+            cursor.next();
+            cursor.eat_op(Op::Comma);
         }
-        let action = if c.eat_all(&["SET", "INTERVAL"]) {
-            set_interval(&mut c)
+        let action = if cursor.eat_all(&["SET", "INTERVAL"]) {
+            set_interval(&mut cursor)
         } else {
-            let verb = c.eat_one(&["ADD", "DROP", "TRUNCATE", "REORGANIZE"])?;
-            c.eat("PARTITION").then(|| action(&mut c, verb))?
+            let verb = cursor.eat_one(&["ADD", "DROP", "TRUNCATE", "REORGANIZE"])?;
+            cursor.eat("PARTITION").then(|| action(&mut cursor, verb))?
         };
-        Some(action.and_then(|action| expect_end(c, action)))
+        Some(action.and_then(|action| expect_end(cursor, action)))
     }
 
     /// Returns the existing partitions that the action names.
@@ -104,34 +104,34 @@ impl PartitionAction {
     }
 }
 
-fn action(c: &mut Cursor<'_>, verb: &str) -> Result<PartitionAction, ClauseError> {
+fn action(cursor: &mut Cursor<'_>, verb: &str) -> Result<PartitionAction, ClauseError> {
     Ok(match verb {
         "ADD" => PartitionAction::Add {
-            if_not_exists: c.eat_all(&["IF", "NOT", "EXISTS"]),
-            partitions: parts(c, definition)?,
+            if_not_exists: cursor.eat_all(&["IF", "NOT", "EXISTS"]),
+            partitions: parts(cursor, definition)?,
         },
         "DROP" => PartitionAction::Drop {
-            if_exists: c.eat_all(&["IF", "EXISTS"]),
-            names: names(c)?,
+            if_exists: cursor.eat_all(&["IF", "EXISTS"]),
+            names: names(cursor)?,
         },
-        "TRUNCATE" if c.eat("ALL") => PartitionAction::Truncate(None),
-        "TRUNCATE" => PartitionAction::Truncate(Some(names(c)?)),
+        "TRUNCATE" if cursor.eat("ALL") => PartitionAction::Truncate(None),
+        "TRUNCATE" => PartitionAction::Truncate(Some(names(cursor)?)),
         _ => {
-            let names = names(c)?;
-            let matched = c.eat("INTO");
-            super::require(matched, c, "INTO and the new partitions")?;
-            let into = parts(c, definition)?;
+            let names = names(cursor)?;
+            let matched = cursor.eat("INTO");
+            super::require(matched, cursor, "INTO and the new partitions")?;
+            let into = parts(cursor, definition)?;
             PartitionAction::Reorganize { names, into }
         }
     })
 }
 
-fn set_interval(c: &mut Cursor<'_>) -> Result<PartitionAction, ClauseError> {
-    if c.eat_empty_parentheses() {
+fn set_interval(cursor: &mut Cursor<'_>) -> Result<PartitionAction, ClauseError> {
+    if cursor.eat_empty_parentheses() {
         return Ok(PartitionAction::SetInterval(None));
     }
     Ok(PartitionAction::SetInterval(Some(IntervalOption::parse(
-        c,
+        cursor,
     )?)))
 }
 
@@ -139,18 +139,18 @@ fn names(c: &mut Cursor<'_>) -> Result<Vec<String>, ClauseError> {
     expect_some(c.list(Cursor::spelling), c, "the name of a partition")
 }
 
-fn definition(c: &mut Cursor<'_>, name: String) -> Result<PartitionDefinition, ClauseError> {
-    let values = if c.is_word_at(1, "LESS") {
-        PartitionValues::LessThan(range_bound(c)?)
+fn definition(cursor: &mut Cursor<'_>, name: String) -> Result<PartitionDefinition, ClauseError> {
+    let values = if cursor.is_word_at(1, "LESS") {
+        PartitionValues::LessThan(range_bound(cursor)?)
     } else {
-        PartitionValues::In(list_values(c)?)
+        PartitionValues::In(list_values(cursor)?)
     };
     // Statements are often derived from a server's SHOW CREATE TABLE, which prints the engine.
-    if c.eat("ENGINE") {
-        c.eat_op(Op::Eq);
-        c.next();
+    if cursor.eat("ENGINE") {
+        cursor.eat_op(Op::Eq);
+        cursor.next();
     }
-    let shard = c.eat("ON").then(|| shard_name(c)).transpose()?;
+    let shard = cursor.eat("ON").then(|| shard_name(cursor)).transpose()?;
     Ok(PartitionDefinition {
         name,
         values,

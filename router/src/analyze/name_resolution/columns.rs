@@ -48,10 +48,10 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
         Some(columns)
     }
 
-    fn copy_columns(&mut self, i: TableInstanceId) -> Option<Columns> {
+    fn copy_columns(&mut self, id: TableInstanceId) -> Option<Columns> {
         let analysis = self.analysis;
-        let instance = &analysis.instances[i];
-        let listed = analysis.column_list(i);
+        let instance = &analysis.instances[id];
+        let listed = analysis.column_list(id);
         if !listed.is_empty() {
             return Some(listed.into_iter().map(|name| Some(name.into())).collect());
         }
@@ -60,18 +60,18 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
                 Some(t.definition.visible_names().into_iter().map(Some).collect())
             }
             Relation::Dual => Some(Vec::new()),
-            _ => self.of_query(analysis.query_of(i)?),
+            _ => self.of_query(analysis.query_of(id)?),
         }
     }
 
-    fn of_query(&mut self, q: QueryId) -> Option<Columns> {
-        match &self.queries[q] {
+    fn of_query(&mut self, query_id: QueryId) -> Option<Columns> {
+        match &self.queries[query_id] {
             State::Done(columns) => return columns.clone(),
             State::Visiting => return None,
             State::New => {}
         }
-        self.queries[q] = State::Visiting;
-        let mut body = &self.analysis.queries[q].body;
+        self.queries[query_id] = State::Visiting;
+        let mut body = &self.analysis.queries[query_id].body;
         let columns = loop {
             match body {
                 Body::Block(b) => break self.of_block(*b),
@@ -80,13 +80,13 @@ impl<'s, 'a> ColumnCache<'s, 'a> {
                 Body::Rows(_) | Body::Unknown => break None,
             }
         };
-        self.queries[q] = State::Done(columns.clone());
+        self.queries[query_id] = State::Done(columns.clone());
         columns
     }
 
-    fn of_block(&mut self, b: BlockId) -> Option<Columns> {
+    fn of_block(&mut self, block_id: BlockId) -> Option<Columns> {
         let analysis = self.analysis;
-        let block = &analysis.blocks[b];
+        let block = &analysis.blocks[block_id];
         let mut out = Vec::new();
         for item in &block.items {
             match &item.kind {

@@ -96,8 +96,8 @@ fn ordinal(expr: &Expr) -> Option<usize> {
 }
 
 impl Names {
-    pub(super) fn of(a: &Analysis<'_>) -> Self {
-        let mut known = ColumnCache::of(a);
+    pub(super) fn of(analysis: &Analysis<'_>) -> Self {
+        let mut known = ColumnCache::of(analysis);
         let block = |b: &Block<'_>| {
             let alias = |i: &SelectedItem<'_>| i.alias.map(|a| a.value.clone());
             let aliases = b.items.iter().map(alias);
@@ -123,15 +123,20 @@ impl Names {
             },
         };
         let mut common = CommonColumns::default();
-        for item in a.blocks.iter().flat_map(|b| &b.from) {
+        for item in analysis.blocks.iter().flat_map(|b| &b.from) {
             common.add(item);
         }
         Self {
             common,
-            blocks: a.blocks.iter().map(block).collect(),
-            instances: a.instances.iter().enumerate().map(instance).collect(),
-            literal_named_blocks: (0..a.blocks.len())
-                .filter(|b| a.blocks[*b].items.iter().any(is_named_by_literal))
+            blocks: analysis.blocks.iter().map(block).collect(),
+            instances: analysis
+                .instances
+                .iter()
+                .enumerate()
+                .map(instance)
+                .collect(),
+            literal_named_blocks: (0..analysis.blocks.len())
+                .filter(|b| analysis.blocks[*b].items.iter().any(is_named_by_literal))
                 .collect(),
         }
     }

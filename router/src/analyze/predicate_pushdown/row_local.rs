@@ -46,9 +46,9 @@ fn depends_only_on_arguments(call: &Call) -> bool {
         && !is_one_of(name, &COLUMN_FUNCTIONS)
 }
 
-/// True if `e` contains a full-text search, or an IS NULL whose meaning depends on its position.
-fn depends_on_position(e: &Expr, table: &Table) -> bool {
-    subexpressions(e).into_iter().any(|e| match e {
+/// True if `expr` contains a full-text search, or an IS NULL whose meaning depends on its position.
+fn depends_on_position(expr: &Expr, table: &Table) -> bool {
+    subexpressions(expr).into_iter().any(|e| match e {
         Expr::MatchAgainst { .. } => true,
         Expr::IsNull(of) | Expr::IsNotNull(of) | Expr::IsUnknown(of) => {
             let column = column_of(unnested(of)).and_then(|n| table.definition.column(n));

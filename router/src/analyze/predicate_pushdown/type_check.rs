@@ -45,16 +45,16 @@ impl<'s> TypeChecker<'s> {
     }
 
     /// Checks a predicate; `None` if it may fail or warn.
-    pub(super) fn predicate(&mut self, e: &Expr) -> Option<()> {
+    pub(super) fn predicate(&mut self, expression: &Expr) -> Option<()> {
         use BinaryOperator::*;
-        match e {
+        match expression {
             Expr::Nested(e)
             | Expr::UnaryOp {
                 op: UnaryOperator::Not,
                 expr: e,
             } => self.predicate(e),
             Expr::BinaryOp { left, op, right } => match op {
-                And | Or => chain_operands(e, op)
+                And | Or => chain_operands(expression, op)
                     .into_iter()
                     .try_for_each(|operand| self.predicate(operand)),
                 Eq | NotEq | Lt | LtEq | Gt | GtEq | Spaceship => self.same_type(left, [&**right]),
@@ -123,13 +123,13 @@ impl<'s> TypeChecker<'s> {
         Some(())
     }
 
-    fn operand(&mut self, e: &Expr) -> Option<Operand> {
-        if let Some(source) = source(self.tokens, e) {
+    fn operand(&mut self, expression: &Expr) -> Option<Operand> {
+        if let Some(source) = source(self.tokens, expression) {
             return (source != ValueSource::Database).then_some(Operand::Value(source));
         }
-        let known = match e {
+        let known = match expression {
             Expr::Nested(e) => return self.operand(e),
-            Expr::Identifier(_) | Expr::CompoundIdentifier(_) => kind(self.column(e)?)?,
+            Expr::Identifier(_) | Expr::CompoundIdentifier(_) => kind(self.column(expression)?)?,
             Expr::Extract { field, expr, .. } => {
                 let is_datetime = kind(self.column(expr)?)? == DateTime;
                 let date = matches!(
@@ -139,15 +139,15 @@ impl<'s> TypeChecker<'s> {
                 (is_datetime && date).then_some(Number)?
             }
             Expr::Function(f) => self.call(f)?,
-            _ => self.constant(e)?,
+            _ => self.constant(expression)?,
         };
         Some(Operand::Known(known))
     }
 
     /// The type of constant arithmetic on numbers, or on dates and intervals. Such an expression warns at
     /// most once.
-    fn constant(&mut self, e: &Expr) -> Option<ComparedKind> {
-        match e {
+    fn constant(&mut self, expr: &Expr) -> Option<ComparedKind> {
+        match expr {
             Expr::Nested(e) => self.constant(e),
             Expr::TypedString(t) => {
                 let moment = matches!(t.data_type, DataType::Date);
@@ -173,16 +173,16 @@ impl<'s> TypeChecker<'s> {
         }
     }
 
-    fn call(&mut self, f: &Function) -> Option<ComparedKind> {
-        let name = builtin_name(f)?;
-        let FunctionArguments::List(list) = &f.args else {
+    fn call(&mut self, function: &Function) -> Option<ComparedKind> {
+        let name = builtin_name(function)?;
+        let FunctionArguments::List(list) = &function.args else {
             return None;
         };
-        let plain = f.over.is_none()
-            && f.filter.is_none()
+        let plain = function.over.is_none()
+            && function.filter.is_none()
             && list.clauses.is_empty()
             && list.duplicate_treatment.is_none();
-        let [argument] = plain_arguments(f)?;
+        let [argument] = plain_arguments(function)?;
         let of = kind(self.column(argument)?)?;
         let is = |names: &[&str]| names.iter().any(|n| name.value.eq_ignore_ascii_case(n));
         match of {

@@ -79,28 +79,34 @@ impl PrivilegeCollector<'_> {
         }
     }
 
-    fn create_table(&mut self, t: &CreateTable) {
-        match (t.temporary, t.query, t.or_replace) {
-            (true, ..) => self.on_database_of(CreateTemporaryTables, &t.table),
+    fn create_table(&mut self, create_table: &CreateTable) {
+        match (
+            create_table.temporary,
+            create_table.query,
+            create_table.or_replace,
+        ) {
+            (true, ..) => self.on_database_of(CreateTemporaryTables, &create_table.table),
             (false, query, replaces) => {
                 let others = [query.map(|_| Insert), replaces.then_some(Drop)]
                     .into_iter()
                     .flatten();
                 self.on_table(
                     &Vec::from_iter([Create].into_iter().chain(others)),
-                    &t.table,
+                    &create_table.table,
                 );
             }
         }
-        t.like
+        create_table
+            .like
             .iter()
             .for_each(|source| self.on_rows(Select, source));
-        t.foreign_keys
+        create_table
+            .foreign_keys
             .iter()
             .for_each(|key| self.references(&key.table));
-        let query = t.query.unwrap_or(self.tokens.len())..self.tokens.len();
+        let query = create_table.query.unwrap_or(self.tokens.len())..self.tokens.len();
         self.reads_as_ddl(query.clone());
-        if !t.temporary {
+        if !create_table.temporary {
             // The DDL account could also read a table that was created directly on a shard.
             let unknown = self.table_names(query).into_iter().filter(|t| !t.exists);
             for table in unknown.filter(|t| t.is_certain && !is_system_schema(&t.name.database)) {

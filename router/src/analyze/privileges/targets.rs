@@ -17,57 +17,59 @@ struct Reference {
 }
 
 /// The modified tables; `None` if they cannot be determined.
-pub(super) fn of(ctx: PlanContext<'_>, mut c: Cursor<'_>) -> Option<Vec<ObjectName>> {
-    let updates = c.eat("UPDATE");
-    if !updates && !c.eat("DELETE") {
+pub(super) fn of(ctx: PlanContext<'_>, mut cursor: Cursor<'_>) -> Option<Vec<ObjectName>> {
+    let updates = cursor.eat("UPDATE");
+    if !updates && !cursor.eat("DELETE") {
         return None;
     }
-    while c.eat_any(&MODIFIERS) {}
+    while cursor.eat_any(&MODIFIERS) {}
     if updates {
-        let tables = references(&mut c)?;
+        let tables = references(&mut cursor)?;
         return match tables.as_slice() {
             [only] => Some(vec![only.table.clone()]),
-            _ => c.eat("SET").then(|| assigned(ctx, &mut c, &tables))?,
+            _ => cursor
+                .eat("SET")
+                .then(|| assigned(ctx, &mut cursor, &tables))?,
         };
     }
-    let names = if c.eat("FROM") {
-        let mut rest = c;
+    let names = if cursor.eat("FROM") {
+        let mut rest = cursor;
         let tables = references(&mut rest)?;
         match (tables.as_slice(), rest.eat("USING")) {
             ([only], false) => return Some(vec![only.table.clone()]),
             (_, false) => return None,
             (_, true) => {}
         }
-        let names = listed(&mut c)?;
-        c.eat("USING").then_some(names)?
+        let names = listed(&mut cursor)?;
+        cursor.eat("USING").then_some(names)?
     } else {
-        let names = listed(&mut c)?;
-        c.eat("FROM").then_some(names)?
+        let names = listed(&mut cursor)?;
+        cursor.eat("FROM").then_some(names)?
     };
-    let tables = references(&mut c)?;
+    let tables = references(&mut cursor)?;
     names.iter().map(|n| resolve_table(n, &tables)).collect()
 }
 
 /// Reads the table references up to the next clause, skipping derived tables.
-fn references(c: &mut Cursor<'_>) -> Option<Vec<Reference>> {
+fn references(cursor: &mut Cursor<'_>) -> Option<Vec<Reference>> {
     let mut out = Vec::new();
     loop {
-        if c.is_op(Op::LParen) {
+        if cursor.is_op(Op::LParen) {
             // Only a derived table, which cannot be modified, may be skipped; grouped tables could be.
             let queries = ["SELECT", "WITH", "VALUES"];
-            queries.iter().find(|w| c.is_word_at(1, w))?;
-            c.skip_group()?;
+            queries.iter().find(|w| cursor.is_word_at(1, w))?;
+            cursor.skip_group()?;
         } else {
-            let table = c.object_name()?;
-            let named = c.eat("AS");
-            let is_alias = named || !c.at_end() && !begins_more(c);
-            let alias = if is_alias { c.name() } else { None };
+            let table = cursor.object_name()?;
+            let named = cursor.eat("AS");
+            let is_alias = named || !cursor.at_end() && !begins_more(cursor);
+            let alias = if is_alias { cursor.name() } else { None };
             out.push(Reference { table, alias });
         }
         // Skip to the next table.
         let is_end = |c: &Cursor<'_>| c.is_any(&ENDS) && !begins_columns(c);
-        c.skip_until(|c| is_end(c) || c.is_op(Op::Comma) || c.is_any(&JOINS))?;
-        if !c.eat_op(Op::Comma) && !c.eat_any(&JOINS) {
+        cursor.skip_until(|c| is_end(c) || c.is_op(Op::Comma) || c.is_any(&JOINS))?;
+        if !cursor.eat_op(Op::Comma) && !cursor.eat_any(&JOINS) {
             return Some(out);
         }
     }
@@ -78,7 +80,7 @@ fn begins_columns(c: &Cursor<'_>) -> bool {
     c.is_word("USING") && c.is_op_at(1, Op::LParen)
 }
 
-fn begins_more(c: &Cursor<'_>) -> bool {
+fn begins_more(cursor: &Cursor<'_>) -> bool {
     let words = [
         "PARTITION",
         "FOR",
@@ -94,14 +96,15 @@ fn begins_more(c: &Cursor<'_>) -> bool {
         "NATURAL",
         "ON",
     ];
-    c.peek()
+    cursor
+        .peek()
         .is_some_and(|t| matches!(t.kind, sql::TokenKind::Op(_)))
-        || words.iter().chain(&ENDS).any(|w| c.is_word(w))
+        || words.iter().chain(&ENDS).any(|w| cursor.is_word(w))
 }
 
 /// Reads the target list of a multi-table DELETE: `a, b.*, d.c`.
-fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
-    c.list(|c| {
+fn listed(cursor: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
+    cursor.list(|c| {
         let mut database = None;
         let mut name = c.name()?;
         while c.eat_op(Op::Dot) && !c.eat_op(Op::Star) {
@@ -114,14 +117,14 @@ fn listed(c: &mut Cursor<'_>) -> Option<Vec<ObjectName>> {
 /// The tables whose columns SET assigns; `None` if that of any column is uncertain.
 fn assigned(
     ctx: PlanContext<'_>,
-    c: &mut Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     tables: &[Reference],
 ) -> Option<Vec<ObjectName>> {
     let mut out: Vec<ObjectName> = Vec::new();
     loop {
-        let mut name = c.object_name()?;
-        let table = if c.eat_op(Op::Dot) {
-            c.name()?;
+        let mut name = cursor.object_name()?;
+        let table = if cursor.eat_op(Op::Dot) {
+            cursor.name()?;
             resolve_table(&name, tables)?
         } else if let Some(qualifier) = name.database.take() {
             // The two parts were the table and the column.
@@ -133,8 +136,8 @@ fn assigned(
         if !out.contains(&table) {
             out.push(table);
         }
-        c.skip_until(|c| c.is_any(&ENDS) || c.is_op(Op::Comma))?;
-        if !c.eat_op(Op::Comma) {
+        cursor.skip_until(|c| c.is_any(&ENDS) || c.is_op(Op::Comma))?;
+        if !cursor.eat_op(Op::Comma) {
             return Some(out);
         }
     }

@@ -79,27 +79,27 @@ impl RoutineBody {
             || !sets_own_variables(text, &control)
     }
 
-    /// Records a declaration or assignment that starts at `c`.
-    fn note_variables(&mut self, mut c: Cursor<'_>) {
-        let mut before = c.at(c.index.saturating_sub(1));
-        if c.eat("DECLARE") {
-            let mut names = Vec::from_iter(c.name());
-            while c.eat_op(Op::Comma) {
-                names.extend(c.name());
+    /// Records a declaration or assignment that starts at `cursor`.
+    fn note_variables(&mut self, mut cursor: Cursor<'_>) {
+        let mut before = cursor.at(cursor.index.saturating_sub(1));
+        if cursor.eat("DECLARE") {
+            let mut names = Vec::from_iter(cursor.name());
+            while cursor.eat_op(Op::Comma) {
+                names.extend(cursor.name());
             }
-            if c.is_word("ROW") {
+            if cursor.is_word("ROW") {
                 self.records.extend(names.iter().cloned());
-            } else if c.eat("CURSOR") {
-                let items = list_items(c).unwrap_or_default().0.into_iter();
-                names.extend(items.flatten().filter_map(|at| c.at(at).name()));
+            } else if cursor.eat("CURSOR") {
+                let items = list_items(cursor).unwrap_or_default().0.into_iter();
+                names.extend(items.flatten().filter_map(|at| cursor.at(at).name()));
             }
             self.declared.extend(names);
-        } else if c.eat("FOR") {
-            let name = c.name().filter(|_| c.is_word("IN"));
+        } else if cursor.eat("FOR") {
+            let name = cursor.name().filter(|_| cursor.is_word("IN"));
             self.records.extend(name.clone());
             self.declared.extend(name);
-        } else if let Some(name) = c.name()
-            && (c.is_op(Op::Eq) || c.is_op(Op::Assign))
+        } else if let Some(name) = cursor.name()
+            && (cursor.is_op(Op::Eq) || cursor.is_op(Op::Assign))
             && !before.is_op(Op::LParen)
             && before.eat_one(&BEFORE_CONDITION).is_none()
         {
@@ -120,14 +120,14 @@ pub(super) fn statement_end(mut c: Cursor<'_>) -> usize {
     c.index
 }
 
-/// The token range of `INTO a, @b, r.c` if such a list of variables starts at `c`.
-pub(super) fn into_list(mut c: Cursor<'_>) -> Option<Range<usize>> {
-    let start = c.index;
-    c.expect_word("INTO")?;
-    let before = c.at(start.checked_sub(1)?);
+/// The token range of `INTO a, @b, r.c` if such a list of variables starts at `cursor`.
+pub(super) fn into_list(mut cursor: Cursor<'_>) -> Option<Range<usize>> {
+    let start = cursor.index;
+    cursor.expect_word("INTO")?;
+    let before = cursor.at(start.checked_sub(1)?);
     if before.is_any(&["INSERT", "REPLACE"]) || before.is_any(&INSERT_MODIFIERS) {
         return None;
     }
-    while c.next().is_some() && (c.eat_op(Op::Comma) || c.eat_op(Op::Dot)) {}
-    Some(start..c.index)
+    while cursor.next().is_some() && (cursor.eat_op(Op::Comma) || cursor.eat_op(Op::Dot)) {}
+    Some(start..cursor.index)
 }

@@ -40,17 +40,17 @@ pub(super) struct Parameter {
     data_type: Vec<String>,
 }
 
-/// Returns the token ranges of the items in the parentheses at `c`, and the index after them.
-pub(super) fn list_items(mut c: Cursor<'_>) -> Option<(Vec<Range<usize>>, usize)> {
-    c.expect_op(Op::LParen)?;
-    let mut items = c.list(|c| {
+/// Returns the token ranges of the items in the parentheses at `cursor`, and the index after them.
+pub(super) fn list_items(mut cursor: Cursor<'_>) -> Option<(Vec<Range<usize>>, usize)> {
+    cursor.expect_op(Op::LParen)?;
+    let mut items = cursor.list(|c| {
         let start = c.index;
         c.skip_item()?;
         Some(start..c.index)
     })?;
-    c.expect_op(Op::RParen)?;
+    cursor.expect_op(Op::RParen)?;
     items.retain(|item| !item.is_empty());
-    Some((items, c.index))
+    Some((items, cursor.index))
 }
 
 /// Parses the parameters, and returns them with the index of the token that follows their list.

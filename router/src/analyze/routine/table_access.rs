@@ -247,8 +247,8 @@ impl RoutineScope<'_> {
 }
 
 /// True if the name at `at` stands where a condition can have an operand.
-fn is_operand(c: Cursor<'_>, tokens: &[Token], at: usize) -> bool {
-    let (Some(before), after) = (at.checked_sub(1), c.at(at + 1)) else {
+fn is_operand(cursor: Cursor<'_>, tokens: &[Token], at: usize) -> bool {
+    let (Some(before), after) = (at.checked_sub(1), cursor.at(at + 1)) else {
         return false;
     };
     if after.is_op(Op::Dot) || after.is_op(Op::LParen) || after.is_word("FROM") {
@@ -257,21 +257,22 @@ fn is_operand(c: Cursor<'_>, tokens: &[Token], at: usize) -> bool {
     match tokens[before].kind {
         TokenKind::Op(Op::Dot | Op::RParen) => false,
         // Outside parentheses, commas separate select items, tables and assignments.
-        TokenKind::Op(Op::Comma | Op::LParen) => {
-            enclosing(tokens, at).is_some_and(|open| !c.is_word_at(open.saturating_sub(1), "USING"))
-        }
+        TokenKind::Op(Op::Comma | Op::LParen) => enclosing(tokens, at)
+            .is_some_and(|open| !cursor.is_word_at(open.saturating_sub(1), "USING")),
         TokenKind::Op(_) => true,
-        _ => BEFORE_OPERAND.iter().any(|word| c.is_word_at(before, word)),
+        _ => BEFORE_OPERAND
+            .iter()
+            .any(|word| cursor.is_word_at(before, word)),
     }
 }
 
 /// The parameters that equal the sharding key columns of a table instance; empty if it is not sharded.
 fn key_parameters(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     i: usize,
     placeholders: &[Option<usize>],
 ) -> Option<Vec<usize>> {
-    let points = a.constraints.points(i, a.key_width(i))?;
+    let points = analysis.constraints.points(i, analysis.key_width(i))?;
     let parameter = |source: &ValueSource| match source {
         ValueSource::Param(n) => *placeholders.get(usize::from(*n))?,
         _ => None,
@@ -285,18 +286,18 @@ fn key_parameters(
 }
 
 /// The items of a query that is one SELECT whose rows have exactly these values.
-fn select_list(mut c: Cursor<'_>) -> Option<Vec<Range<usize>>> {
-    c.expect_word("SELECT")?;
-    c.eat("DISTINCT");
+fn select_list(mut cursor: Cursor<'_>) -> Option<Vec<Range<usize>>> {
+    cursor.expect_word("SELECT")?;
+    cursor.eat("DISTINCT");
     let has_more_rows = |c: &Cursor<'_>| c.is_any(&["UNION", "EXCEPT", "INTERSECT", "ROLLUP"]);
-    let items = c.list(|c| {
+    let items = cursor.list(|c| {
         let start = c.index;
         c.skip_until(|c| c.is_op(Op::Comma) || c.is_word("FROM") || has_more_rows(c))?;
         let is_wildcard = c.at(c.index - 1).is_op(Op::Star);
         (!is_wildcard).then_some(start..c.index)
     })?;
-    c.skip_until(has_more_rows)?;
-    c.at_end().then_some(items)
+    cursor.skip_until(has_more_rows)?;
+    cursor.at_end().then_some(items)
 }
 
 /// Refuses an assignment that would move a row, or need a check on other shards.

@@ -75,8 +75,8 @@ impl DistributionCache<'_> {
 
 impl<'s, 'a> LocalityChecker<'s, 'a> {
     /// The distribution of a table, derived table or CTE; `None` if it is not shard-local.
-    pub(super) fn instance(&self, i: TableInstanceId) -> Option<Distribution<'s>> {
-        let instance = &self.a.instances[i];
+    pub(super) fn instance(&self, id: TableInstanceId) -> Option<Distribution<'s>> {
+        let instance = &self.a.instances[id];
         let rows = match &instance.relation {
             Relation::Table(t) if self.a.broadcast.contains(&t.id) => {
                 return Some(Distribution::Replicated);
@@ -92,11 +92,11 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
             Relation::Derived {
                 is_lateral: true, ..
             } => return None,
-            _ => self.query(self.a.query_of(i)?)?,
+            _ => self.query(self.a.query_of(id)?)?,
         };
         Some(match rows {
             // Key columns are not tracked through a column list that renames them.
-            Distribution::Sharded(sharded) if !self.a.column_list(i).is_empty() => {
+            Distribution::Sharded(sharded) if !self.a.column_list(id).is_empty() => {
                 sharded.with(Vec::new())
             }
             rows => rows,
@@ -104,22 +104,22 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
     }
 
     /// The distribution of an uncorrelated query; `None` if it is not shard-local.
-    pub(super) fn query(&self, q: QueryId) -> Option<Distribution<'s>> {
-        let known = self.known.0.borrow()[q].clone();
+    pub(super) fn query(&self, query_id: QueryId) -> Option<Distribution<'s>> {
+        let known = self.known.0.borrow()[query_id].clone();
         match known {
             State::Done(rows) => return rows,
             State::Visiting => return None,
             State::New => {}
         }
-        self.known.0.borrow_mut()[q] = State::Visiting;
-        let query = &self.a.queries[q];
+        self.known.0.borrow_mut()[query_id] = State::Visiting;
+        let query = &self.a.queries[query_id];
         let is_independent = !query.has_limit() && query.outer.is_empty();
         let rows = if is_independent {
             self.body(&query.body)
         } else {
             None
         };
-        self.known.0.borrow_mut()[q] = State::Done(rows.clone());
+        self.known.0.borrow_mut()[query_id] = State::Done(rows.clone());
         rows
     }
 

@@ -96,8 +96,8 @@ impl<'s, 'a> LocalityChecker<'s, 'a> {
 
     /// True if all rows that a subquery can use for an outer row are on that row's shard. `outer_tables`
     /// lists the outer tables whose keys determine the shard.
-    fn is_colocated_subquery(&self, q: QueryId, outer_tables: &[TableInstanceId]) -> bool {
-        let query = &self.a.queries[q];
+    fn is_colocated_subquery(&self, query_id: QueryId, outer_tables: &[TableInstanceId]) -> bool {
+        let query = &self.a.queries[query_id];
         let mut tail = query.expressions().into_iter().flat_map(|p| &p.queries);
         let is_block = matches!(query.body, Body::Block(_));
         let tail_belongs = is_block || tail.all(|q| self.is_colocated_subquery(*q, outer_tables));

@@ -26,14 +26,14 @@ impl<'a> LocalityChecker<'_, 'a> {
         }
     }
 
-    /// True if each key column of table `i` equals the same key column of a reached table.
+    /// True if each key column of table `id` equals the same key column of a reached table.
     fn is_joined_on_key(
         &self,
-        i: TableInstanceId,
+        id: TableInstanceId,
         reached: &[TableInstanceId],
         edges: &[Edge],
     ) -> bool {
-        let Some(Distribution::Sharded(own)) = self.instance(i) else {
+        let Some(Distribution::Sharded(own)) = self.instance(id) else {
             return false;
         };
         let is_colocated = |from: TableInstanceId| {
@@ -41,7 +41,7 @@ impl<'a> LocalityChecker<'_, 'a> {
             matches!(from, Some(Distribution::Sharded(a)) if a.group == own.group)
         };
         let equals = |part: usize| {
-            let mut edges = edges.iter().filter(|(_, to)| *to == (i, part));
+            let mut edges = edges.iter().filter(|(_, to)| *to == (id, part));
             edges
                 .any(|((from, at), _)| *at == part && reached.contains(from) && is_colocated(*from))
         };

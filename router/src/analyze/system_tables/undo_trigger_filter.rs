@@ -73,13 +73,13 @@ fn is_name(mut c: Cursor<'_>, name: &str) -> bool {
 }
 
 /// True if the next token may be information_schema.TRIGGERS as a source of rows.
-fn reads_table(database: Option<&str>, c: Cursor<'_>) -> bool {
+fn reads_table(database: Option<&str>, cursor: Cursor<'_>) -> bool {
     const SCHEMA: &str = "information_schema";
-    let before = |n| c.at(c.index.saturating_sub(n));
+    let before = |n| cursor.at(cursor.index.saturating_sub(n));
     let is_in_schema = database.is_some_and(|d| d.is_name(SCHEMA))
         || before(1).is_op(Op::Dot) && is_name(before(2), SCHEMA);
-    let is_alias = || before(1).is_word("AS") || c.at(c.index + 1).is_op(Op::Dot);
-    is_in_schema && is_name(c, TABLE) && !is_alias()
+    let is_alias = || before(1).is_word("AS") || cursor.at(cursor.index + 1).is_op(Op::Dot);
+    is_in_schema && is_name(cursor, TABLE) && !is_alias()
 }
 
 /// The byte ranges at which a query references information_schema.TRIGGERS, each with its replacement.

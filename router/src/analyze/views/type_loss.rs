@@ -79,11 +79,16 @@ impl TypeLoss {
         judged.unwrap_or_else(unknown) && !is_materialized(ctx, view)
     }
 
-    fn is_lost_of(self, ctx: PlanContext<'_>, a: &Analysis<'_>, item: &AnalyzedExpr<'_>) -> bool {
+    fn is_lost_of(
+        self,
+        ctx: PlanContext<'_>,
+        analysis: &Analysis<'_>,
+        item: &AnalyzedExpr<'_>,
+    ) -> bool {
         if let Some(column) = item.plain_column() {
             let base_column = || {
                 let i = column.instance()?;
-                let table = a.instances[i].table()?;
+                let table = analysis.instances[i].table()?;
                 let name = &column.name.last()?.value;
                 let mut columns = table.definition.columns.iter();
                 let at = columns.position(|c| c.name.is_name(name))?;

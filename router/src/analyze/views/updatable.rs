@@ -59,8 +59,8 @@ impl UpdatableView {
         Ok(found)
     }
 
-    fn by_query(view: &Arc<Table>, a: &Analysis<'_>) -> Option<Self> {
-        let ([block], [instance]) = (&a.blocks[..], &a.instances[..]) else {
+    fn by_query(view: &Arc<Table>, analysis: &Analysis<'_>) -> Option<Self> {
+        let ([block], [instance]) = (&analysis.blocks[..], &analysis.instances[..]) else {
             return None;
         };
         let table = instance.table().filter(|t| !t.is_view())?;
@@ -90,10 +90,9 @@ impl UpdatableView {
     }
 
     /// Refuses an UPDATE or DELETE that uses more than this view, or may move rows between shards.
-    pub(crate) fn check_change(&self, a: &Analysis<'_>) -> Result<(), Refusal> {
-        let is_alone =
-            matches!(&a.instances[..], [i] if i.table().is_some_and(|t| t.id == self.view.id));
-        let kind = a.blocks.first().map(|b| b.kind).filter(|_| is_alone);
+    pub(crate) fn check_change(&self, analysis: &Analysis<'_>) -> Result<(), Refusal> {
+        let is_alone = matches!(&analysis.instances[..], [i] if i.table().is_some_and(|t| t.id == self.view.id));
+        let kind = analysis.blocks.first().map(|b| b.kind).filter(|_| is_alone);
         let assigned = match kind {
             Some(BlockKind::Update(update)) => changed_columns(update),
             Some(BlockKind::Delete(_)) => Vec::new(),

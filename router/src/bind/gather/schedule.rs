@@ -308,12 +308,12 @@ impl<'r> FetchSchedule<'r> {
         }
     }
 
-    fn gains_by_waiting(&self, p: &Pending<'_>) -> bool {
+    fn gains_by_waiting(&self, pending: &Pending<'_>) -> bool {
         let will_come = |link: &&SemiJoin| {
             let mut others = self.pending.iter();
             others.any(|other| other.read.fetch.serves.contains(&link.from.0))
         };
-        !p.read.shards.is_empty() && p.open.iter().any(will_come)
+        !pending.read.shards.is_empty() && pending.open.iter().any(will_come)
     }
 
     /// Marks a fetch as done. Returns the read for its rows that have not been fetched yet, if there may be

@@ -23,23 +23,23 @@ pub fn for_validation_table(text: &[u8], tokens: &[Token], mode: LexMode) -> Vec
 }
 
 /// If the cursor is at such a clause, skips the clause and returns its replacement.
-fn skip_unsupported_clause(c: &mut Cursor<'_>) -> Option<&'static str> {
-    match c.eat_one(&["ALGORITHM", "LOCK", "DROP", "ADD"])? {
+fn skip_unsupported_clause(cursor: &mut Cursor<'_>) -> Option<&'static str> {
+    match cursor.eat_one(&["ALGORITHM", "LOCK", "DROP", "ADD"])? {
         "ALGORITHM" => {
-            c.eat_op(Op::Eq);
-            c.eat_one(&["INPLACE", "INSTANT", "NOCOPY"])?;
+            cursor.eat_op(Op::Eq);
+            cursor.eat_one(&["INPLACE", "INSTANT", "NOCOPY"])?;
             return Some("ALGORITHM = DEFAULT");
         }
         "LOCK" => {
-            c.eat_op(Op::Eq);
-            c.eat_one(&["NONE", "SHARED", "EXCLUSIVE"])?;
+            cursor.eat_op(Op::Eq);
+            cursor.eat_one(&["NONE", "SHARED", "EXCLUSIVE"])?;
             return Some("LOCK = DEFAULT");
         }
-        "DROP" if c.is_any(&["FOREIGN", "CONSTRAINT", "CHECK"]) => {}
-        "ADD" if (0..3).any(|n| c.is_word_at(n, "FOREIGN")) => {}
+        "DROP" if cursor.is_any(&["FOREIGN", "CONSTRAINT", "CHECK"]) => {}
+        "ADD" if (0..3).any(|n| cursor.is_word_at(n, "FOREIGN")) => {}
         _ => return None,
     }
-    c.skip_item()?;
+    cursor.skip_item()?;
     Some("FORCE")
 }
 

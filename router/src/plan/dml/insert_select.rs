@@ -27,11 +27,11 @@ impl Planner<'_> {
         self,
         insert: &Insert,
         target: &Table,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
     ) -> Option<InsertInput> {
         // A locking clause would not reach subqueries, and a gather pushes LIMIT down.
         let (InsertSource::Select(start), [block], [only]) =
-            (&insert.source, &a.blocks[..], &a.queries[..])
+            (&insert.source, &analysis.blocks[..], &analysis.queries[..])
         else {
             return None;
         };
@@ -43,7 +43,10 @@ impl Planner<'_> {
             flags,
             ..self
         };
-        if only.limit.is_some() || !select.is_decomposable(a) || !self.has_exact_values(a, block)? {
+        if only.limit.is_some()
+            || !select.is_decomposable(analysis)
+            || !self.has_exact_values(analysis, block)?
+        {
             return None;
         }
         let definition = &target.definition;
@@ -58,7 +61,7 @@ impl Planner<'_> {
             return None;
         }
         let order = self
-            .insert_order(insert, target, a, block)
+            .insert_order(insert, target, analysis, block)
             .filter(|order| order.is_ascii())?;
         let text = [&*excerpt(self.text, self.tokens, query), order.as_bytes()].concat();
         let lexed = Lexed::new(&text, self.ctx.mode, self.ctx.flavor).ok()?;
@@ -77,7 +80,7 @@ impl Planner<'_> {
 
     /// False if a server would store more than it sends: a quotient has hidden digits, and a string may have
     /// bytes that are not characters. A view could compute either.
-    fn has_exact_values(self, a: &Analysis<'_>, block: &Block<'_>) -> Option<bool> {
+    fn has_exact_values(self, analysis: &Analysis<'_>, block: &Block<'_>) -> Option<bool> {
         let items = block.clauses?.items?.content;
         let tokens = self.tokens.get(items.start as usize..items.end as usize)?;
         let items = Planner { tokens, ..self };
@@ -92,11 +95,16 @@ impl Planner<'_> {
                     .iter()
                     .any(Column::may_change_in_utf8)
         };
-        let are_tables_exact = a
+        let are_tables_exact = analysis
             .instances
             .iter()
             .all(|i| i.table().is_some_and(|t| is_exact(t)));
-        Some(are_tables_exact && !a.instances.is_empty() && !divides && !items.has_word(b"USING"))
+        Some(
+            are_tables_exact
+                && !analysis.instances.is_empty()
+                && !divides
+                && !items.has_word(b"USING"),
+        )
     }
 
     /// The SQL that makes the rows arrive in a single server's order. `None` if that order is unknown, and
@@ -105,7 +113,7 @@ impl Planner<'_> {
         self,
         insert: &Insert,
         target: &Table,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         block: &Block<'_>,
     ) -> Option<String> {
         let definition = &target.definition;
@@ -123,12 +131,12 @@ impl Planner<'_> {
                 .foreign_keys
                 .iter()
                 .any(|key| key.table == target.name);
-        let has_order = !a.queries.first()?.order_by.is_empty();
-        let combines_rows = is_grouped || block.is_distinct() || a.combines_rows(block);
-        let ([source], false) = (&a.instances[..], combines_rows) else {
+        let has_order = !analysis.queries.first()?.order_by.is_empty();
+        let combines_rows = is_grouped || block.is_distinct() || analysis.combines_rows(block);
+        let ([source], false) = (&analysis.instances[..], combines_rows) else {
             // MariaDB sorts groups.
             let is_sorted = has_order || is_grouped && self.ctx.flavor.mariadb;
-            let is_one_row = !is_grouped && a.calls.iter().any(|call| call.is_aggregate());
+            let is_one_row = !is_grouped && analysis.calls.iter().any(|call| call.is_aggregate());
             return (is_sorted || is_one_row || !is_visible).then(String::new);
         };
         let scanned = &source.table()?.definition;

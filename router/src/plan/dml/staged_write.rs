@@ -558,21 +558,25 @@ fn is_cross_shard_refusal(refusal: &Refusal) -> bool {
 }
 
 /// True if a write may change rows of a reference table.
-pub(crate) fn writes_reference(a: &Analysis<'_>) -> bool {
+pub(crate) fn writes_reference(analysis: &Analysis<'_>) -> bool {
     let is_reference = |i: &&TableInstance| i.placement() == Some(&Placement::Reference);
-    let Some(block) = a.blocks.first() else {
+    let Some(block) = analysis.blocks.first() else {
         return false;
     };
     if matches!(block.kind, BlockKind::Select(_)) {
-        return a.instances.first().as_ref().is_some_and(is_reference);
+        return analysis
+            .instances
+            .first()
+            .as_ref()
+            .is_some_and(is_reference);
     }
-    let own = block.instances.iter().map(|i| &a.instances[*i]);
+    let own = block.instances.iter().map(|i| &analysis.instances[*i]);
     own.filter(is_reference).any(|i| may_change(block, i))
 }
 
 /// True if a write changes a reference table, whose rows are on all shards, and also uses other tables.
-fn changes_reference(a: &Analysis<'_>) -> bool {
-    writes_reference(a) && a.any_placement(|p| *p != Placement::Reference)
+fn changes_reference(analysis: &Analysis<'_>) -> bool {
+    writes_reference(analysis) && analysis.any_placement(|p| *p != Placement::Reference)
 }
 
 fn staging_reason(insert: &Insert) -> &'static str {

@@ -53,11 +53,11 @@ impl Planner<'_> {
         self,
         view: &UpdatableView,
         statement: &Statement,
-        a: &mut Analysis<'_>,
+        analysis: &mut Analysis<'_>,
     ) -> Result<Plan, Refusal> {
-        view.check_change(a)?;
+        view.check_change(analysis)?;
         let needs_staging = || refusal(&view.view, NEEDS_STAGING);
-        let f = match self.analyzed(statement, a) {
+        let f = match self.analyzed(statement, analysis) {
             Ok(Plan::Query(f)) => f,
             Err(e) if e.class() != ErrorClass::Unsupported => return Err(e),
             _ => return Err(needs_staging()),

@@ -58,42 +58,44 @@ impl Planner<'_> {
     /// which triggers often rule out, the plan may lock more than a staged write would.
     pub(super) fn write_by_key(
         self,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         staged: &StagedWrite,
         can_stage: bool,
     ) -> Option<WriteByKey> {
-        let block = a.blocks.first()?;
-        let [instance] = changed_instances(a)?[..] else {
+        let block = analysis.blocks.first()?;
+        let [instance] = changed_instances(analysis)?[..] else {
             return None;
         };
         let table = instance.table()?;
-        let derived = derived_keys(a, table);
-        let finder = derived.and_then(|id| a.block_of(id)).unwrap_or(block);
-        let derived = derived.map(|id| &a.queries[id]);
+        let derived = derived_keys(analysis, table);
+        let finder = derived
+            .and_then(|id| analysis.block_of(id))
+            .unwrap_or(block);
+        let derived = derived.map(|id| &analysis.queries[id]);
         let order_by = derived.map_or(&block.order_by, |query| &query.order_by);
         let limit = derived.map_or(&block.limit, |query| &query.limit);
-        let uses = a.instances_of(table.id);
+        let uses = analysis.instances_of(table.id);
         let (([found], None) | ([_, found], Some(_))) = (&uses[..], derived) else {
             return None;
         };
-        let others = a.instances.iter().filter(|i| i.table().is_none());
-        let is_joined = block.instances.len() > 1 || is_multi_table_delete(a);
+        let others = analysis.instances.iter().filter(|i| i.table().is_none());
+        let is_joined = block.instances.len() > 1 || is_multi_table_delete(analysis);
         let is_ordered = !block.order_by.is_empty() || block.limit.is_some();
         if staged.ignores
             || staged.returning
             || table.placement == Placement::Reference
-            || is_joined && (is_ordered || reads_assigned_column(a, block))
+            || is_joined && (is_ordered || reads_assigned_column(analysis, block))
             || derived.is_some() && (is_joined || is_ordered)
             || others.count() > usize::from(derived.is_some())
-            || !self.can_split_write(a, block)
-            || !self.has_local_values(a, block, uses[0])
+            || !self.can_split_write(analysis, block)
+            || !self.has_local_values(analysis, block, uses[0])
             || !order_by.iter().all(sorts_by_own_row)
             || !self.triggers_allow_write_by_key(table)
         {
             return None;
         }
         let keys = self.input_keys(block, table)?;
-        let qualifier = quote_name(&a.instances[*found].label) + ".";
+        let qualifier = quote_name(&analysis.instances[*found].label) + ".";
         let mut items = keys.select_list(&qualifier);
         if block.limit.is_some() && block.order_by.is_empty() {
             items += &use_of_all_columns(table);
@@ -102,8 +104,8 @@ impl Planner<'_> {
         if !items.is_ascii() || !table.name.quoted().is_ascii() {
             return None;
         }
-        let join =
-            LookupJoin::for_write(a, *found, &items, keys.columns.len()).filter(|_| !is_ordered);
+        let join = LookupJoin::for_write(analysis, *found, &items, keys.columns.len())
+            .filter(|_| !is_ordered);
         // FOR UPDATE would lock the other tables of a join exclusively.
         let query =
             input_query(finder, &items).filter(|_| !can_stage || !is_joined && join.is_none());
@@ -114,16 +116,19 @@ impl Planner<'_> {
                 deletes: matches!(block.kind, BlockKind::Delete(_)),
                 cascaded: staged.order.cascaded,
             },
-            keyed: keyed(a),
-            unsharded_on: a.instances.iter().find_map(|i| match i.placement()? {
-                Placement::Single(shard) => Some(*shard),
-                _ => None,
-            }),
+            keyed: keyed(analysis),
+            unsharded_on: analysis
+                .instances
+                .iter()
+                .find_map(|i| match i.placement()? {
+                    Placement::Single(shard) => Some(*shard),
+                    _ => None,
+                }),
             flavor: self.ctx.flavor,
             join,
             query: query.map(|query| query.then(order)),
             limit: match limit {
-                Some(limit) => Some(source(a.tokens, limit.expr)?),
+                Some(limit) => Some(source(analysis.tokens, limit.expr)?),
                 None => None,
             },
             head: write_head(block, instance)?,
@@ -132,7 +137,7 @@ impl Planner<'_> {
     }
 
     /// True if the statement's parts mean the same as statements of their own, and all its reads can lock.
-    fn can_split_write(self, a: &Analysis<'_>, block: &Block<'_>) -> bool {
+    fn can_split_write(self, analysis: &Analysis<'_>, block: &Block<'_>) -> bool {
         let flags = self.flags;
         let is_plain_table = |t: &Arc<Table>| {
             !(t.is_view()
@@ -150,16 +155,20 @@ impl Planner<'_> {
         let needs_one_server =
             flags.server_specific || flags.sequences || self.has_call(b"UUID_SHORT");
         let varies = needs_one_server || input.non_deterministic || input.uses_session_values();
-        !(has_effects || varies || flags.locking || flags.may_block || a.has_unknown_syntax)
-            && a.is_exactly_analyzed()
+        !(has_effects || varies || flags.locking || flags.may_block || analysis.has_unknown_syntax)
+            && analysis.is_exactly_analyzed()
             && sql::parse::verb_at(self.text, self.tokens) == 0
             && !self.has_call(b"PARTITION")
             && self.tokens.iter().all(|t| t.kind != TokenKind::Hint)
-            && a.instances
+            && analysis
+                .instances
                 .iter()
                 .all(|i| i.table().is_none_or(is_plain_table))
-            && a.queries.iter().all(|q| matches!(q.body, Body::Block(_)))
-            && a.calls.iter().all(|c| {
+            && analysis
+                .queries
+                .iter()
+                .all(|q| matches!(q.body, Body::Block(_)))
+            && analysis.calls.iter().all(|c| {
                 c.function.is_some() && !c.is_stored && !c.is_full_text() && !c.is_seeded()
             })
     }
@@ -167,13 +176,13 @@ impl Planner<'_> {
     /// True if a shard can evaluate SET, given only the key of a row of the target.
     fn has_local_values(
         self,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         block: &Block<'_>,
         target: TableInstanceId,
     ) -> bool {
         let is_alone = block.instances.len() == 1;
         let allows_subqueries =
-            is_alone && !self.flags.non_deterministic && a.has_colocated_values();
+            is_alone && !self.flags.non_deterministic && analysis.has_colocated_values();
         block.assignments.iter().map(|set| &set.value).all(|e| {
             (e.queries.is_empty() || allows_subqueries && !e.has_unresolved)
                 && (is_alone || !e.has_unresolved && e.instances.iter().all(|i| *i == target))
@@ -241,28 +250,30 @@ fn order_clause(items: &[OrderItem<'_>]) -> Option<SqlTemplate> {
 
 /// The inner query of `WHERE id IN (SELECT id FROM (SELECT id FROM target ...) x)`, which finds exactly the
 /// rows to write. Clients nest it because servers reject LIMIT, and MySQL the target, directly under IN.
-fn derived_keys(a: &Analysis<'_>, table: &Table) -> Option<QueryId> {
+fn derived_keys(analysis: &Analysis<'_>, table: &Table) -> Option<QueryId> {
     let key = only(&primary_key(&table.definition)?.columns)?;
     let is_key = |e: &AnalyzedExpr<'_>| Some(only(&e.columns)?.name.last()?.value.is_name(key));
     let source_of_keys = |id: QueryId| {
-        let query = &a.queries[id];
-        let block = a.block_of(id)?;
+        let query = &analysis.queries[id];
+        let block = analysis.block_of(id)?;
         let item = only(&block.items).filter(|item| item.alias.is_none())?;
         let is_plain = is_key(item.value().filter(|value| is_name(value.expr))?)?
             && (query.outer.is_empty() && !query.has_unresolved && query.ctes.is_empty())
             && (query.offset.is_none() && query.ast.fetch.is_none())
-            && (block.group_by.is_empty() && block.having.is_empty() && !a.combines_rows(block));
-        is_plain.then_some(&a.instances[*only(&block.instances)?])
+            && (block.group_by.is_empty()
+                && block.having.is_empty()
+                && !analysis.combines_rows(block));
+        is_plain.then_some(&analysis.instances[*only(&block.instances)?])
     };
-    let condition = only(&a.blocks.first()?.conditions)?;
+    let condition = only(&analysis.blocks.first()?.conditions)?;
     let wrapper = *only(&condition.queries)?;
     let Relation::Derived { query, .. } = source_of_keys(wrapper)?.relation else {
         return None;
     };
     let is_exact = matches!(condition.expr, Expr::InSubquery { expr, negated: false, .. } if is_name(expr))
         && is_key(condition)?
-        && a.block_of(wrapper)?.conditions.is_empty()
-        && a.queries[wrapper].expressions().is_empty()
+        && analysis.block_of(wrapper)?.conditions.is_empty()
+        && analysis.queries[wrapper].expressions().is_empty()
         && source_of_keys(query?)?.table()?.id == table.id;
     query.filter(|_| is_exact)
 }
@@ -272,9 +283,13 @@ fn only<T>(items: &[T]) -> Option<&T> {
 }
 
 /// True if a value may depend on an earlier assignment, whose effect a multi-table UPDATE may not see.
-fn reads_assigned_column<'a>(a: &Analysis<'a>, block: &Block<'a>) -> bool {
+fn reads_assigned_column<'a>(analysis: &Analysis<'a>, block: &Block<'a>) -> bool {
     block.assignments.iter().enumerate().any(|(n, set)| {
-        let mut read = set.value.columns.iter().filter_map(|c| a.base_column(c));
+        let mut read = set
+            .value
+            .columns
+            .iter()
+            .filter_map(|c| analysis.base_column(c));
         read.any(|column| {
             let column = column.definition;
             let mut earlier = block.assignments[..n]

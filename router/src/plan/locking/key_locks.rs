@@ -34,23 +34,23 @@ pub struct KeyLockTable {
 impl Planner<'_> {
     /// Plans key locks for a single SELECT that locks all its tables in the same mode, and whose FROM and
     /// WHERE can safely be evaluated again.
-    pub(crate) fn key_locks(self, a: &Analysis<'_>) -> Option<KeyLocks> {
+    pub(crate) fn key_locks(self, analysis: &Analysis<'_>) -> Option<KeyLocks> {
         let t = self.flags;
         let uses_session = t.uses_session_values() || t.reads_user_variables || t.last_insert_id;
-        let ([block], [_]) = (&a.blocks[..], &a.queries[..]) else {
+        let ([block], [_]) = (&analysis.blocks[..], &analysis.queries[..]) else {
             return None;
         };
         if uses_session || t.calc_found_rows || t.into_file || !self.can_run_twice() {
             return None;
         }
-        let locks = self.locks_of_instances(a)?;
+        let locks = self.locks_of_instances(analysis)?;
         let lock = (*locks.first()?).filter(|lock| locks.iter().all(|l| *l == Some(*lock)))?;
         let mut tables = Vec::new();
-        for instance in &a.instances {
+        for instance in &analysis.instances {
             let table = instance.table().filter(|t| !t.is_view())?;
             let is_reference = table.placement == Placement::Reference;
             // Tables of two databases may share a name, which then cannot qualify their columns.
-            let aliases = a.instances.iter().map(|i| &i.alias);
+            let aliases = analysis.instances.iter().map(|i| &i.alias);
             if aliases.filter(|n| n.is_name(&instance.alias)).count() > 1 {
                 return None;
             }

@@ -59,12 +59,17 @@ impl Planner<'_> {
     }
 
     /// The lock on each table instance; `None` if that cannot be determined.
-    pub(crate) fn locks_of_instances(self, a: &Analysis<'_>) -> Option<Vec<Option<TableLock>>> {
-        let mut locks = vec![None; a.instances.len()];
+    pub(crate) fn locks_of_instances(
+        self,
+        analysis: &Analysis<'_>,
+    ) -> Option<Vec<Option<TableLock>>> {
+        let mut locks = vec![None; analysis.instances.len()];
         for LockClause { lock, of } in self.lock_clauses() {
-            let own = &a.blocks[self.locked_by(a, lock.mode.start)?].instances;
+            let own = &analysis.blocks[self.locked_by(analysis, lock.mode.start)?].instances;
             let called = |name: &String| {
-                let mut found = own.iter().filter(|i| a.instances[**i].alias == *name);
+                let mut found = own
+                    .iter()
+                    .filter(|i| analysis.instances[**i].alias == *name);
                 found.next().filter(|_| found.next().is_none()).copied()
             };
             let locked = if of.is_empty() {
@@ -76,7 +81,7 @@ impl Planner<'_> {
                 return None;
             }
         }
-        a.is_understood.then_some(locks)
+        analysis.is_understood.then_some(locks)
     }
 
     fn lock_clause_at(self, start: u32) -> Option<LockClause> {
@@ -128,7 +133,7 @@ impl Planner<'_> {
 
     /// The SELECT block that a clause belongs to. `None` if the same parentheses contain a set operation,
     /// because servers disagree on the meaning of a clause after UNION.
-    fn locked_by(self, a: &Analysis<'_>, clause: u32) -> Option<BlockId> {
+    fn locked_by(self, analysis: &Analysis<'_>, clause: u32) -> Option<BlockId> {
         let before = outward(self.tokens, clause as usize).map(|at| at as u32);
         let own = Vec::from_iter(before.take_while(|at| !self.is_op_at(*at, Op::LParen)));
         let first = |words: &[&str]| own.iter().rfind(|at| self.is_word_at(**at, words));
@@ -136,7 +141,7 @@ impl Planner<'_> {
             return None;
         }
         let select = *first(&["SELECT"])?;
-        let mut starts = a.blocks.iter().map(|b| b.tokens().map(|t| t.start));
+        let mut starts = analysis.blocks.iter().map(|b| b.tokens().map(|t| t.start));
         starts.position(|start| start == Some(select))
     }
 }

@@ -88,7 +88,7 @@ impl<'a> Planner<'a> {
     /// Plans the strategies that need no gather; `None` if there are none.
     fn direct_locks(
         self,
-        f: &QueryPlan,
+        query: &QueryPlan,
         analysis: Option<&Analysis<'_>>,
     ) -> Option<DirectLockPlan> {
         let mut tables = self.names.tables.iter();
@@ -117,7 +117,7 @@ impl<'a> Planner<'a> {
         (is_reference_only || by_keys.is_some()).then(|| DirectLockPlan {
             on_shards: QueryPlan {
                 cross_shard: None,
-                ..f.clone()
+                ..query.clone()
             },
             is_reference_only,
             by_keys,

@@ -58,22 +58,22 @@ impl Planner<'_> {
         }
     }
 
-    fn lookup(self, a: &Analysis<'_>, access: Access) -> Option<RowLookup> {
-        let ([block], [_]) = (&a.blocks[..], &a.instances[..]) else {
+    fn lookup(self, analysis: &Analysis<'_>, access: Access) -> Option<RowLookup> {
+        let ([block], [_]) = (&analysis.blocks[..], &analysis.instances[..]) else {
             return None;
         };
-        let keyed =
-            KeyedTable::of(a, 0).filter(|k| a.is_exactly_analyzed() && !k.table.is_view())?;
+        let keyed = KeyedTable::of(analysis, 0)
+            .filter(|k| analysis.is_exactly_analyzed() && !k.table.is_view())?;
         let lock = match block.kind {
             BlockKind::Select(_) if access != Access::Read => {
-                Some((*self.locks_of_instances(a)?.first()?)?)
+                Some((*self.locks_of_instances(analysis)?.first()?)?)
             }
             _ => None,
         };
-        let assigned = assigned_keys(a, block, &keyed.table)?;
-        let limit = a.queries.iter().find_map(|q| q.limit.as_ref());
+        let assigned = assigned_keys(analysis, block, &keyed.table)?;
+        let limit = analysis.queries.iter().find_map(|q| q.limit.as_ref());
         let limit = match limit.or(block.limit.as_ref()) {
-            Some(limit) => Some(source(a.tokens, limit.expr)?),
+            Some(limit) => Some(source(analysis.tokens, limit.expr)?),
             None => None,
         };
         let flags = self.flags;
@@ -85,10 +85,15 @@ impl Planner<'_> {
         // FETCH FIRST ROW ONLY is a LIMIT without a number.
         let can_look_up = !needs_more_than_ok && !self.has_word(b"FETCH");
         let id = unique_id(&keyed.table).filter(|_| can_look_up);
-        let ids = id.and_then(|id| block.conditions.iter().find_map(|c| values_of(a, c, id)));
+        let ids = id.and_then(|id| {
+            block
+                .conditions
+                .iter()
+                .find_map(|c| values_of(analysis, c, id))
+        });
         let ids = ids.unwrap_or_default();
         let unique = (can_look_up && (ids.is_empty() || access == Access::Read))
-            .then(|| self.unique_value(a, block, &keyed.table));
+            .then(|| self.unique_value(analysis, block, &keyed.table));
         let unique = unique
             .flatten()
             .filter(|u| access != Access::Read || u.key.has_all_entries());
@@ -108,7 +113,7 @@ impl Planner<'_> {
     /// with a global index.
     fn unique_value(
         self,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         block: &Block<'_>,
         table: &Arc<Table>,
     ) -> Option<UniqueValue> {
@@ -120,7 +125,8 @@ impl Planner<'_> {
         let keys = GlobalKeys::of_any(self.ctx.catalog, table).ok()??;
         let part = |at: &usize| {
             let values = block.conditions.iter();
-            let mut values = values.filter_map(|c| values_of(a, c, &keys.columns[*at].column.name));
+            let mut values =
+                values.filter_map(|c| values_of(analysis, c, &keys.columns[*at].column.name));
             values.find(|list| list.len() == 1)?.pop()
         };
         let candidates = spread.filter_map(|definition| {
@@ -136,11 +142,11 @@ impl Planner<'_> {
 }
 
 /// True if a query reads one table with a global index or an id, and any shard with its row can run it.
-fn may_look_up(f: &QueryPlan, a: &Analysis<'_>) -> bool {
+fn may_look_up(query: &QueryPlan, analysis: &Analysis<'_>) -> bool {
     let has_key = |t: &Table| !t.options.global_indexes.is_empty() || unique_id(t).is_some();
-    matches!(f.target, Target::Keyed { .. })
-        && !(f.flags.named_locks || f.flags.sequences)
-        && matches!(&a.instances[..], [i] if matches!(i.table(), Some(table) if has_key(table)))
+    matches!(query.target, Target::Keyed { .. })
+        && !(query.flags.named_locks || query.flags.sequences)
+        && matches!(&analysis.instances[..], [i] if matches!(i.table(), Some(table) if has_key(table)))
 }
 
 /// The integer column that is unique across all shards although it is not the sharding key.
@@ -179,7 +185,7 @@ fn keeps_unique_keys(block: &Block<'_>, table: &Table) -> bool {
 
 /// The assignments to sharding key columns; `None` if one is not a literal or parameter.
 fn assigned_keys(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     block: &Block<'_>,
     table: &Table,
 ) -> Option<Vec<(usize, ValueSource)>> {
@@ -195,7 +201,7 @@ fn assigned_keys(
             .key_index(column)
             .filter(|_| changed.contains(column))
         {
-            out.push((at, source(a.tokens, assignment.value.expr)?));
+            out.push((at, source(analysis.tokens, assignment.value.expr)?));
         }
     }
     Some(out)
@@ -203,7 +209,7 @@ fn assigned_keys(
 
 /// The values of `column = value` or `column IN (values)`.
 fn values_of(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     condition: &AnalyzedExpr<'_>,
     column: &str,
 ) -> Option<Vec<ValueSource>> {
@@ -220,14 +226,16 @@ fn values_of(
         } => {
             let value = if is_column(left) { right } else { left };
             let is_it = is_column(left) || is_column(right);
-            source(a.tokens, value).filter(|_| is_it).map(|v| vec![v])
+            source(analysis.tokens, value)
+                .filter(|_| is_it)
+                .map(|v| vec![v])
         }
         Expr::InList {
             expr,
             list,
             negated: false,
         } if is_column(expr) && list.len() <= IDS_MAX => {
-            list.iter().map(|v| source(a.tokens, v)).collect()
+            list.iter().map(|v| source(analysis.tokens, v)).collect()
         }
         _ => None,
     }

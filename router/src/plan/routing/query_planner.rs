@@ -345,10 +345,11 @@ impl Planner<'_> {
 }
 
 /// The key conditions of all sharded tables.
-pub(crate) fn keyed(a: &Analysis<'_>) -> Vec<KeyedTable> {
-    a.sharded()
+pub(crate) fn keyed(analysis: &Analysis<'_>) -> Vec<KeyedTable> {
+    analysis
+        .sharded()
         .into_iter()
-        .filter_map(|i| KeyedTable::of(a, i))
+        .filter_map(|i| KeyedTable::of(analysis, i))
         .collect()
 }
 
@@ -451,10 +452,10 @@ impl Planner<'_> {
     }
 
     /// The refusal for a statement that the parser cannot read.
-    fn unparsed(self, e: &ParseError) -> Refusal {
+    fn unparsed(self, error: &ParseError) -> Refusal {
         let first = self.names.tables.first();
         let table = first.map_or_else(String::new, |t| t.name.to_string());
-        match e {
+        match error {
             ParseError::TooLarge { what, max } => ReadError::TooComplex { what, max: *max },
             ParseError::Syntax(detail) => ReadError::UnknownSyntax {
                 table,
@@ -467,44 +468,47 @@ impl Planner<'_> {
     pub(crate) fn analyzed(
         self,
         statement: &Statement,
-        a: &mut Analysis<'_>,
+        analysis: &mut Analysis<'_>,
     ) -> Result<Plan, Refusal> {
-        if let Some(r) = a.refusal.take() {
+        if let Some(r) = analysis.refusal.take() {
             return Err(r);
         }
         if self.flags.stored_calls == StoredCalls::PerRow {
-            a.calls.iter_mut().for_each(Call::assume_scalar_function);
+            analysis
+                .calls
+                .iter_mut()
+                .for_each(Call::assume_scalar_function);
         }
         if let Some(view) = &self.names.gathered_view {
             let view = view.to_string();
             return Err(ReadError::CrossShardView { view }.into());
         }
-        if a.system && !a.sharded().is_empty() {
+        if analysis.system && !analysis.sharded().is_empty() {
             return Err(ReadError::SystemSchema.into());
         }
-        let ranks = a.calls.iter().any(|c| c.is_full_text());
-        if ranks && !a.sharded().is_empty() {
+        let ranks = analysis.calls.iter().any(|c| c.is_full_text());
+        if ranks && !analysis.sharded().is_empty() {
             return Err(ReadError::FullTextRelevance.into());
         }
-        match a.blocks.first().map(|b| b.kind) {
-            Some(BlockKind::Update(_) | BlockKind::Delete(_)) => dml::check_change(a)?,
+        match analysis.blocks.first().map(|b| b.kind) {
+            Some(BlockKind::Update(_) | BlockKind::Delete(_)) => dml::check_change(analysis)?,
             _ => {
-                a.check_shape();
+                analysis.check_shape();
                 if self.flags.writes_user_variables || self.counts_on_one_server() {
-                    a.record_obstacle(Obstacle::SessionState);
+                    analysis.record_obstacle(Obstacle::SessionState);
                 }
                 if matches!(
-                    a.doubt,
+                    analysis.doubt,
                     Some(ParseHazard::Assignment | ParseHazard::Grammar)
                 ) {
-                    a.record_obstacle(Obstacle::AmbiguousSyntax);
+                    analysis.record_obstacle(Obstacle::AmbiguousSyntax);
                 }
             }
         }
         if self.flags.server_specific {
-            a.record_obstacle(Obstacle::ServerValue);
+            analysis.record_obstacle(Obstacle::ServerValue);
         }
-        a.check_colocation();
+        analysis.check_colocation();
         let flags = self.flags;
         let uses_session = flags.uses_session_values()
             || flags.server_specific
@@ -513,15 +517,15 @@ impl Planner<'_> {
             || flags.sets_last_insert_id
             || flags.into_file;
         if !uses_session {
-            a.check_shard_local();
+            analysis.check_shard_local();
         }
-        self.finish(statement, a)
+        self.finish(statement, analysis)
     }
 
-    fn finish(self, statement: &Statement, a: &Analysis<'_>) -> Result<Plan, Refusal> {
+    fn finish(self, statement: &Statement, analysis: &Analysis<'_>) -> Result<Plan, Refusal> {
         let flags = self.flags;
         let mut unsharded_on: Option<(ShardId, TableName)> = None;
-        for table in a.instances.iter().filter_map(TableInstance::table) {
+        for table in analysis.instances.iter().filter_map(TableInstance::table) {
             if let Placement::Single(s) | Placement::View(s) = &table.placement {
                 match &unsharded_on {
                     Some((other, name)) if other != s => {
@@ -532,8 +536,9 @@ impl Planner<'_> {
             }
         }
         let unsharded_on = unsharded_on.map(|h| h.0);
-        let sharded: Vec<TableInstanceId> = a.sharded();
-        let write_reference = access_of(statement, flags) == Access::Write && writes_reference(a);
+        let sharded: Vec<TableInstanceId> = analysis.sharded();
+        let write_reference =
+            access_of(statement, flags) == Access::Write && writes_reference(analysis);
         let target = if sharded.is_empty() {
             match unsharded_on {
                 _ if write_reference => Target::AllShards,
@@ -542,14 +547,14 @@ impl Planner<'_> {
             }
         } else {
             Target::Keyed {
-                tables: keyed(a),
+                tables: keyed(analysis),
                 unsharded_on,
-                obstacle: a.obstacle.clone(),
-                impossible: ImpossibleConditions::of(a, flags),
+                obstacle: analysis.obstacle.clone(),
+                impossible: ImpossibleConditions::of(analysis, flags),
             }
         };
         if write_reference {
-            dml::check_reference_write(a, flags)?;
+            dml::check_reference_write(analysis, flags)?;
         }
         Ok(self.forward(statement, target))
     }

@@ -46,9 +46,10 @@ pub fn with_temporary_table(
 
 /// The references to temporary tables in a statement.
 pub(crate) fn temporary_instances<'s>(
-    a: &'s Analysis<'_>,
+    analysis: &'s Analysis<'_>,
 ) -> impl Iterator<Item = &'s TableInstance> {
-    a.instances
+    analysis
+        .instances
         .iter()
         .filter(|i| i.table().is_some_and(|t| is_temporary(t)))
 }

@@ -30,8 +30,8 @@ pub(crate) struct Broadcast {
 }
 
 /// The distinct sharded base tables of a statement.
-pub(super) fn sharded_tables(a: &Analysis<'_>) -> Vec<Arc<Table>> {
-    let tables = a.instances.iter().filter_map(TableInstance::table);
+pub(super) fn sharded_tables(analysis: &Analysis<'_>) -> Vec<Arc<Table>> {
+    let tables = analysis.instances.iter().filter_map(TableInstance::table);
     let mut tables = Vec::from_iter(
         tables
             .filter(|t| t.sharding().is_some() && !t.is_view())
@@ -45,13 +45,13 @@ pub(super) fn sharded_tables(a: &Analysis<'_>) -> Vec<Arc<Table>> {
 
 impl Planner<'_> {
     /// Plans a broadcast for each largest set of tables that can stay on their shards.
-    pub(super) fn broadcasts(self, a: &mut Analysis<'_>, gather: &Gather) -> Vec<Broadcast> {
+    pub(super) fn broadcasts(self, analysis: &mut Analysis<'_>, gather: &Gather) -> Vec<Broadcast> {
         let mut out: Vec<Broadcast> = Vec::new();
         // A view would read the real tables.
         if self.names.tables.iter().any(|t| t.is_view()) || !gather.searches.is_empty() {
             return out;
         }
-        let tables = sharded_tables(a);
+        let tables = sharded_tables(analysis);
         let group = |t: &Table| t.sharding().map(|s| s.group.id);
         for first in &tables {
             let mut local = vec![first.id];
@@ -67,37 +67,46 @@ impl Planner<'_> {
                 .filter(|t| t.id != first.id && group(t) == group(first))
             {
                 local.push(other.id);
-                if !is_shard_local(a, &local) {
+                if !is_shard_local(analysis, &local) {
                     local.pop();
                 }
             }
-            let sent = other_tables(a, &local);
-            out.extend(a.with_broadcast(&sent, |a| self.broadcast(a, gather, &sent)));
+            let sent = other_tables(analysis, &local);
+            out.extend(analysis.with_broadcast(&sent, |a| self.broadcast(a, gather, &sent)));
         }
         out
     }
 
-    fn broadcast(self, a: &Analysis<'_>, gather: &Gather, sent: &[TableId]) -> Option<Broadcast> {
+    fn broadcast(
+        self,
+        analysis: &Analysis<'_>,
+        gather: &Gather,
+        sent: &[TableId],
+    ) -> Option<Broadcast> {
         let is_sent = |i: &usize| {
-            a.instances[*i]
+            analysis.instances[*i]
                 .table()
                 .is_some_and(|t| sent.contains(&t.id))
         };
-        let (copied, kept): (Vec<_>, Vec<_>) = (0..a.instances.len()).partition(is_sent);
+        let (copied, kept): (Vec<_>, Vec<_>) = (0..analysis.instances.len()).partition(is_sent);
         // MySQL opens a temporary table only once per statement.
-        let is_reopened = copied.len() > sent.len() || a.queries.iter().any(|q| !q.ctes.is_empty());
+        let is_reopened =
+            copied.len() > sent.len() || analysis.queries.iter().any(|q| !q.ctes.is_empty());
         if sent.is_empty() || is_reopened && !self.ctx.flavor.mariadb {
             return None;
         }
-        let is_scatter = a.obstacle.is_none();
+        let is_scatter = analysis.obstacle.is_none();
         let (merge, partial) = if is_scatter {
             (None, None)
         } else {
-            (self.merge(a), self.partial(a, None, None))
+            (self.merge(analysis), self.partial(analysis, None, None))
         };
         (is_scatter || merge.is_some() || partial.is_some()).then_some(Broadcast {
-            local: kept.iter().filter_map(|i| KeyedTable::of(a, *i)).collect(),
-            gather: gather.without(a, &kept)?,
+            local: kept
+                .iter()
+                .filter_map(|i| KeyedTable::of(analysis, *i))
+                .collect(),
+            gather: gather.without(analysis, &kept)?,
             is_scatter,
             merge,
             partial,
@@ -106,8 +115,8 @@ impl Planner<'_> {
 }
 
 /// The tables that must be copied for those in `local` to stay: all others but the reference tables.
-fn other_tables(a: &Analysis<'_>, local: &[TableId]) -> Vec<TableId> {
-    let tables = a.instances.iter().filter_map(TableInstance::table);
+fn other_tables(analysis: &Analysis<'_>, local: &[TableId]) -> Vec<TableId> {
+    let tables = analysis.instances.iter().filter_map(TableInstance::table);
     let others = tables.filter(|t| t.placement != Placement::Reference && !local.contains(&t.id));
     let mut ids = Vec::from_iter(others.map(|t| t.id));
     ids.sort_unstable();

@@ -170,12 +170,16 @@ impl Eq for GatherTable {}
 
 impl Gather {
     /// The gather that remains if the instances in `removed` need no rows; `None` if it cannot be reduced.
-    pub(crate) fn without(&self, a: &Analysis<'_>, removed: &[TableInstanceId]) -> Option<Self> {
+    pub(crate) fn without(
+        &self,
+        analysis: &Analysis<'_>,
+        removed: &[TableInstanceId],
+    ) -> Option<Self> {
         let mut tables = Vec::new();
         for mut table in self.tables.iter().cloned() {
-            let left = table.uses.as_mut()?.remove(a, removed)?;
+            let left = table.uses.as_mut()?.remove(analysis, removed)?;
             if let [only] = left[..]
-                && let Some(keyed) = KeyedTable::of(a, only)
+                && let Some(keyed) = KeyedTable::of(analysis, only)
             {
                 table.rows = RowLocation::Keyed(keyed);
             }
@@ -275,7 +279,7 @@ impl Planner<'_> {
     }
 
     /// A server buffers the rows of a window in an internal table, whose columns have no key flags.
-    fn is_window_over_one_table(self, a: &Analysis<'_>) -> bool {
+    fn is_window_over_one_table(self, analysis: &Analysis<'_>) -> bool {
         let words = ["INDEX", "KEY", "_rowid"];
         let mut names = self.tokens.iter().filter_map(|t| name_of(self.text, *t));
         let names_key = names.any(|name| words.iter().any(|w| name.eq_ignore_ascii_case(w)));
@@ -283,12 +287,16 @@ impl Planner<'_> {
             let mut expressions = b.expressions().into_iter();
             b.instances.len() == 1
                 && b.outer_block.is_none()
-                && expressions.any(|p| a.properties(p).has_window)
+                && expressions.any(|p| analysis.properties(p).has_window)
         };
-        let tables: Vec<_> = a.instances.iter().filter(|i| i.table().is_some()).collect();
-        a.is_exactly_analyzed()
+        let tables: Vec<_> = analysis
+            .instances
+            .iter()
+            .filter(|i| i.table().is_some())
+            .collect();
+        analysis.is_exactly_analyzed()
             && !names_key
-            && matches!(tables[..], [one] if has_window(&a.blocks[one.block]))
+            && matches!(tables[..], [one] if has_window(&analysis.blocks[one.block]))
     }
 
     /// The part of gather planning that queries and writes share. The caller adds the locks.
@@ -405,35 +413,35 @@ impl Planner<'_> {
     /// Plans the fetch of one referenced table.
     fn plan_table(
         self,
-        t: &Arc<Table>,
+        table: &Arc<Table>,
         keyed: &[KeyedTable],
         uses: Option<TableUses>,
         columns: Option<UsedNames>,
     ) -> GatherTable {
-        let mut generated = t.definition.columns.iter().flat_map(|c| &c.generated);
-        let has_computed_columns = t.is_view() || generated.any(|g| !g.stored);
+        let mut generated = table.definition.columns.iter().flat_map(|c| &c.generated);
+        let has_computed_columns = table.is_view() || generated.any(|g| !g.stored);
         GatherTable {
             has_computed_columns,
-            name: t.name.clone(),
+            name: table.name.clone(),
             columns,
-            is_view: t.is_view(),
-            must_be_merged: t.is_view() && self.locks_through_views(),
+            is_view: table.is_view(),
+            must_be_merged: table.is_view() && self.locks_through_views(),
             shows_defaults: self.has_call(b"DEFAULT"),
             needs_no_index: false,
-            encoding: TransferEncoding::in_session_zone(t),
+            encoding: TransferEncoding::in_session_zone(table),
             uses,
             lock: None,
             is_exclusive: false,
-            rows: match &t.placement {
+            rows: match &table.placement {
                 Placement::Single(s) | Placement::View(s) => RowLocation::Fixed(*s),
                 Placement::Reference => RowLocation::Anywhere,
                 Placement::Sharded(_) => {
-                    let mut of_table = keyed.iter().filter(|k| k.table.id == t.id);
+                    let mut of_table = keyed.iter().filter(|k| k.table.id == table.id);
                     // The conditions on one reference to a table say nothing about the rows that another
                     // needs.
                     match (of_table.next(), of_table.next()) {
                         (Some(one), None) => RowLocation::Keyed(one.clone()),
-                        _ => RowLocation::Keyed(KeyedTable::everywhere(t.clone())),
+                        _ => RowLocation::Keyed(KeyedTable::everywhere(table.clone())),
                     }
                 }
             },

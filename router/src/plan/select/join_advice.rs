@@ -4,12 +4,12 @@ use crate::analyze::Analysis;
 use crate::analyze::semi_join::SemiJoin;
 
 /// Returns the two tables of a join that is not co-located, and the change that would co-locate them.
-pub(super) fn of(a: &Analysis<'_>) -> Option<(String, String)> {
+pub(super) fn of(analysis: &Analysis<'_>) -> Option<(String, String)> {
     let advice = |link: &SemiJoin| {
         let (from, key) = &link.from;
         let (to, column) = &link.to;
-        let like = a.instances[*from].table()?;
-        let table = a.instances[*to].table()?;
+        let like = analysis.instances[*from].table()?;
+        let table = analysis.instances[*to].table()?;
         let is_key = |table: &catalog::Table, column: &str| {
             let sharding = table.sharding();
             sharding.is_some_and(|s| s.key.len() == 1 && s.key_index(column).is_some())
@@ -34,5 +34,5 @@ pub(super) fn of(a: &Analysis<'_>) -> Option<(String, String)> {
         };
         Some((format!("{name} and {other}"), change))
     };
-    a.semi_joins().iter().find_map(advice)
+    analysis.semi_joins().iter().find_map(advice)
 }

@@ -222,21 +222,21 @@ impl Merge {
 
 impl Planner<'_> {
     /// Plans a merge for this query, if its result would match that of a single server.
-    pub(crate) fn merge(self, a: &Analysis<'_>) -> Option<Merge> {
+    pub(crate) fn merge(self, analysis: &Analysis<'_>) -> Option<Merge> {
         let flags = self.flags;
         let of_session = flags.uses_session_values()
             || flags.writes_user_variables
             || flags.sets_last_insert_id
             || flags.into_file;
         // If there are no rows, a second read is needed to produce the result.
-        let locks_distinct = flags.locking && a.calls.iter().any(|c| c.is_distinct);
-        if of_session || a.needs_gather || locks_distinct {
+        let locks_distinct = flags.locking && analysis.calls.iter().any(|c| c.is_distinct);
+        if of_session || analysis.needs_gather || locks_distinct {
             return None;
         }
-        if a.block_of(0).is_none() {
-            return union::merge(a).filter(|_| !flags.locking && !flags.calc_found_rows);
+        if analysis.block_of(0).is_none() {
+            return union::merge(analysis).filter(|_| !flags.locking && !flags.calc_found_rows);
         }
-        let find = || planner::MergePlanner::new(a);
+        let find = || planner::MergePlanner::new(analysis);
         let folds = |m: &Merge| m.fold.is_some();
         let merge = find()?.merge().filter(|m| !(flags.locking && folds(m)));
         let merge = if flags.calc_found_rows {
@@ -248,8 +248,8 @@ impl Planner<'_> {
             merge.or_else(|| find()?.whole_groups())
         };
         let merge = merge?;
-        let can_probe = self.can_probe_first(a);
-        let locked = can_probe.then(|| self.locked_clauses(a)).flatten();
+        let can_probe = self.can_probe_first(analysis);
+        let locked = can_probe.then(|| self.locked_clauses(analysis)).flatten();
         // Only locking shows whether a row is available, so rows must be tried in order, unless any will do.
         let can_skip = locked.is_some() || merge.keys.is_empty();
         Some(Merge {

@@ -55,28 +55,37 @@ impl Planner<'_> {
     /// that would be used otherwise. With `large_table`, the plan must group that table before a join.
     pub(super) fn partial(
         self,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         gather: Option<&Gather>,
         large_table: Option<TableId>,
     ) -> Option<Partial> {
-        if self.needs_session() || !MergePlanner::are_blocks_supported(a) {
+        if self.needs_session() || !MergePlanner::are_blocks_supported(analysis) {
             return None;
         }
-        let links = a.semi_joins();
+        let links = analysis.semi_joins();
         let is_linked = |p: &PartialSelect| {
             let leaves =
                 |l: &SemiJoin| p.instances.contains(&l.from.0) != p.instances.contains(&l.to.0);
             links.iter().any(leaves)
         };
         // The join matches of a few rows are fewer than all groups.
-        let compares = |i| a.pushdown_predicates(i).iter().any(|r| r.values.is_some());
-        let has_few = (0..a.instances.len()).any(|i| compares(i) || a.limit_pushdown(i).is_some());
-        let blocks = (0..a.blocks.len()).filter_map(|b| PartialPlanner::colocated_block(a, b));
+        let compares = |i| {
+            analysis
+                .pushdown_predicates(i)
+                .iter()
+                .any(|r| r.values.is_some())
+        };
+        let has_few = (0..analysis.instances.len())
+            .any(|i| compares(i) || analysis.limit_pushdown(i).is_some());
+        let blocks =
+            (0..analysis.blocks.len()).filter_map(|b| PartialPlanner::colocated_block(analysis, b));
         let mut candidates = Vec::from_iter(blocks.filter(|p| !(has_few && is_linked(p))));
         // The largest fragments come first, and exclude those within them.
         candidates.sort_by_key(|p| p.source.tokens().start);
-        let large = large_table.into_iter().flat_map(|t| a.instances_of(t));
-        candidates.extend(large.filter_map(|i| PartialPlanner::table(a, i)));
+        let large = large_table
+            .into_iter()
+            .flat_map(|t| analysis.instances_of(t));
+        candidates.extend(large.filter_map(|i| PartialPlanner::table(analysis, i)));
         let parts = disjoint(candidates.into_iter().filter(|p| self.can_combine(p)));
         let covered = Vec::from_iter(parts.iter().flat_map(|p| &p.instances).copied());
         let groups_table = parts
@@ -85,21 +94,23 @@ impl Planner<'_> {
         if parts.is_empty() || groups_table != large_table.is_some() {
             return None;
         }
-        let is_left = |i: usize| a.instances[i].table().is_some() && !covered.contains(&i);
-        let has_rest = (0..a.instances.len()).any(is_left);
+        let is_left = |i: usize| analysis.instances[i].table().is_some() && !covered.contains(&i);
+        let has_rest = (0..analysis.instances.len()).any(is_left);
         if has_rest && self.names.tables.iter().any(|t| t.is_view()) {
             return None;
         }
         let rest = if has_rest {
-            Some(gather?.without(a, &covered)?)
+            Some(gather?.without(analysis, &covered)?)
         } else {
             None
         };
         let is_top =
-            |p: &PartialSelect| matches!(a.queries[0].body, Body::Block(b) if b == p.block);
+            |p: &PartialSelect| matches!(analysis.queries[0].body, Body::Block(b) if b == p.block);
         let with_tables = |p: PartialSelect| {
-            let sharded = a.local_instances(p.source.tokens()).into_iter();
-            let keyed = sharded.filter_map(|i| KeyedTable::of(a, i)).collect();
+            let sharded = analysis.local_instances(p.source.tokens()).into_iter();
+            let keyed = sharded
+                .filter_map(|i| KeyedTable::of(analysis, i))
+                .collect();
             (p, keyed)
         };
         Some(Partial {

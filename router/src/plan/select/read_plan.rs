@@ -30,32 +30,32 @@ impl Planner<'_> {
     /// Plans a cross-shard query. `is_sharded_only` means that it has no unsharded table.
     pub(in crate::plan) fn read_plan(
         self,
-        a: &mut Analysis<'_>,
+        analysis: &mut Analysis<'_>,
         gather: Option<&Gather>,
         is_sharded_only: bool,
     ) -> ReadPlan {
         let mut plan = ReadPlan {
-            merge: is_sharded_only.then(|| self.merge(a)).flatten(),
+            merge: is_sharded_only.then(|| self.merge(analysis)).flatten(),
             ..ReadPlan::default()
         };
         if plan.merge.as_ref().is_some_and(|m| !m.has_formats()) {
             return plan;
         }
-        plan.partial = self.partial(a, gather, None);
-        if is_sharded_only && !a.needs_gather {
+        plan.partial = self.partial(analysis, gather, None);
+        if is_sharded_only && !analysis.needs_gather {
             return plan;
         }
-        plan.join_advice = super::join_advice::of(a);
-        if !self.is_decomposable(a) {
+        plan.join_advice = super::join_advice::of(analysis);
+        if !self.is_decomposable(analysis) {
             return plan;
         }
-        plan.lookup_join = self.lookup_join(a);
-        plan.subqueries = self.subqueries(a);
+        plan.lookup_join = self.lookup_join(analysis);
+        plan.subqueries = self.subqueries(analysis);
         // Limit pushdown reads only the first rows, however large the tables are.
         if let Some(gather) = gather.filter(|g| g.leading.is_none()) {
-            plan.broadcasts = self.broadcasts(a, gather);
-            for table in super::broadcast::sharded_tables(a) {
-                let grouped = self.partial(a, Some(gather), Some(table.id));
+            plan.broadcasts = self.broadcasts(analysis, gather);
+            for table in super::broadcast::sharded_tables(analysis) {
+                let grouped = self.partial(analysis, Some(gather), Some(table.id));
                 plan.table_aggregations
                     .extend(grouped.map(|p| (table.id, p)));
             }
@@ -79,12 +79,12 @@ impl Planner<'_> {
     }
 
     /// True if parts of the statement give the same results as statements of their own, on any shard.
-    pub(in crate::plan) fn is_decomposable(self, a: &Analysis<'_>) -> bool {
+    pub(in crate::plan) fn is_decomposable(self, analysis: &Analysis<'_>) -> bool {
         let flags = self.flags;
         let has_effects = flags.stored_code || flags.non_deterministic || flags.may_block;
-        !(self.needs_session() || has_effects || a.system)
+        !(self.needs_session() || has_effects || analysis.system)
             && self.tokens.iter().all(|t| t.kind != TokenKind::Hint)
-            && MergePlanner::are_blocks_supported(a)
+            && MergePlanner::are_blocks_supported(analysis)
     }
 }
 

@@ -31,10 +31,15 @@ impl Subquery {
         }
     }
 
-    fn reads_one_temporary_table(&self, a: &Analysis<'_>) -> bool {
+    fn reads_one_temporary_table(&self, analysis: &Analysis<'_>) -> bool {
         let is_read = |tokens: Option<TokenRange>| tokens.is_some_and(|t| self.takes(t));
-        a.instances.iter().filter(|i| is_read(i.tokens)).count() == 1
-            && temporary_instances(a).any(|i| is_read(i.tokens))
+        analysis
+            .instances
+            .iter()
+            .filter(|i| is_read(i.tokens))
+            .count()
+            == 1
+            && temporary_instances(analysis).any(|i| is_read(i.tokens))
     }
 
     /// True if a token moves from the statement to the subquery's input.
@@ -50,14 +55,14 @@ impl Subquery {
 
 impl Planner<'_> {
     /// Finds the subqueries in conditions whose values can be replaced with equivalent constants.
-    pub(super) fn subqueries(self, a: &Analysis<'_>) -> Option<Subqueries> {
+    pub(super) fn subqueries(self, analysis: &Analysis<'_>) -> Option<Subqueries> {
         let mut found = Vec::new();
-        for block in &a.blocks {
+        for block in &analysis.blocks {
             for condition in block.conditions.iter().chain(&block.having) {
                 let aggregates = condition
                     .queries
                     .iter()
-                    .filter_map(|q| aggregate::plan(a, block, condition, *q));
+                    .filter_map(|q| aggregate::plan(analysis, block, condition, *q));
                 found.extend(
                     aggregates
                         .filter(|s| self.can_combine(&s.part))
@@ -67,11 +72,11 @@ impl Planner<'_> {
             let key_lists = block
                 .conditions
                 .iter()
-                .filter_map(|c| key_list::plan(a, block, c));
+                .filter_map(|c| key_list::plan(analysis, block, c));
             found.extend(key_lists.map(Subquery::KeyList));
         }
         // A result column takes its name and type from its text.
-        let items = a.blocks.iter().flat_map(|b| &b.items);
+        let items = analysis.blocks.iter().flat_map(|b| &b.items);
         found.retain(|s| {
             items
                 .clone()
@@ -80,19 +85,23 @@ impl Planner<'_> {
         found.sort_by_key(|s| s.tokens().start);
         // A nested subquery is planned with the input that contains it.
         found.dedup_by(|inner, outer| outer.tokens().holds(inner.tokens()));
-        let temporary_count = temporary_instances(a).count();
+        let temporary_count = temporary_instances(analysis).count();
         if temporary_count > 0 {
             // No resulting statement may combine a temporary table with another table.
-            found.retain(|s| s.reads_one_temporary_table(a));
+            found.retain(|s| s.reads_one_temporary_table(analysis));
         }
         (found.len() >= temporary_count.max(1) && self.reads_clock_once(&found))
             .then_some(Subqueries(found))
     }
 
     /// The subqueries that may run before an UPDATE or DELETE: those on temporary tables need no locks.
-    pub(in crate::plan) fn subqueries_of_write(self, a: &Analysis<'_>) -> Option<Subqueries> {
-        temporary_instances(a).next()?;
-        self.is_decomposable(a).then(|| self.subqueries(a))?
+    pub(in crate::plan) fn subqueries_of_write(
+        self,
+        analysis: &Analysis<'_>,
+    ) -> Option<Subqueries> {
+        temporary_instances(analysis).next()?;
+        self.is_decomposable(analysis)
+            .then(|| self.subqueries(analysis))?
     }
 
     /// False if several of the resulting statements read the clock: they would see different times.

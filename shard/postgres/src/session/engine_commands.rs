@@ -47,11 +47,11 @@ fn list(values: &[&str]) -> String {
 
 impl Session {
     /// Cancels a statement or ends a session, on PostgreSQL and on the dialect shard.
-    pub(super) async fn kill(&mut self, mut c: Cursor<'_>) -> Outcome<Reply> {
-        let ends_session = c.eat_one(&["QUERY", "CONNECTION"]) != Some("QUERY");
-        let pid: Option<i32> = c
+    pub(super) async fn kill(&mut self, mut cursor: Cursor<'_>) -> Outcome<Reply> {
+        let ends_session = cursor.eat_one(&["QUERY", "CONNECTION"]) != Some("QUERY");
+        let pid: Option<i32> = cursor
             .next()
-            .and_then(|token| std::str::from_utf8(c.bytes(token)).ok()?.parse().ok());
+            .and_then(|token| std::str::from_utf8(cursor.bytes(token)).ok()?.parse().ok());
         let pid = pid.ok_or_else(|| unsupported("this KILL"))?;
         let function = if ends_session { "terminate" } else { "cancel" };
         let sql = format!(

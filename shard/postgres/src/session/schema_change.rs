@@ -35,13 +35,13 @@ pub(super) fn unique() -> String {
 }
 
 /// Skips to the clauses of an ALTER TABLE.
-fn after_table_name(mut c: Cursor<'_>) -> Cursor<'_> {
-    while !c.at_end() && !c.eat("TABLE") {
-        c.next();
+fn after_table_name(mut cursor: Cursor<'_>) -> Cursor<'_> {
+    while !cursor.at_end() && !cursor.eat("TABLE") {
+        cursor.next();
     }
-    c.eat_all(&["IF", "EXISTS"]);
-    c.object_name();
-    c
+    cursor.eat_all(&["IF", "EXISTS"]);
+    cursor.object_name();
+    cursor
 }
 
 impl Session {
@@ -153,7 +153,7 @@ impl Session {
         }
     }
 
-    async fn apply_ddl(&mut self, ddl: &Ddl, c: Cursor<'_>, request: &Request<'_>) -> Outcome {
+    async fn apply_ddl(&mut self, ddl: &Ddl, cursor: Cursor<'_>, request: &Request<'_>) -> Outcome {
         match ddl {
             Ddl::CreateTable(create) => self.create_table(create, request.text).await?,
             Ddl::DropTable {
@@ -174,7 +174,7 @@ impl Session {
                 }
             }
             Ddl::AlterTable { table, .. } => {
-                let c = after_table_name(c);
+                let c = after_table_name(cursor);
                 let is_own = self.is_manager()
                     && String::from_utf8_lossy(request.text).contains(MOVE_DATABASE);
                 let name = self.full_name(table)?;
@@ -208,7 +208,7 @@ impl Session {
                     .run(&format!("DROP SCHEMA IF EXISTS {} CASCADE", quote(name)))
                     .await?,
             ),
-            Ddl::Routine(_) if sql::ddl::trigger(c).is_some() && c.is_word("CREATE") => {
+            Ddl::Routine(_) if sql::ddl::trigger(cursor).is_some() && cursor.is_word("CREATE") => {
                 return Err(unsupported("triggers"));
             }
             // These exist on the dialect shard. A schema is created with its first table.
@@ -397,26 +397,26 @@ impl Session {
     }
 
     /// Applies one of resharding's statements, which set the counter, or add and drop foreign keys.
-    async fn alter_moving_table(&mut self, name: &TableName, mut c: Cursor<'_>) -> Outcome {
+    async fn alter_moving_table(&mut self, name: &TableName, mut cursor: Cursor<'_>) -> Outcome {
         let old = self.definition(name).await?;
         let mut new = old.clone();
         let unknown = || unsupported("this ALTER TABLE of a shadow table");
-        while !c.at_end() {
-            if c.eat_all(&["DROP", "FOREIGN", "KEY"]) {
-                let dropped = c.spelling().ok_or_else(unknown)?;
+        while !cursor.at_end() {
+            if cursor.eat_all(&["DROP", "FOREIGN", "KEY"]) {
+                let dropped = cursor.spelling().ok_or_else(unknown)?;
                 new.foreign_keys.retain(|key| key.name != dropped);
-            } else if c.eat("ADD") {
+            } else if cursor.eat("ADD") {
                 new.foreign_keys
-                    .push(PgForeignKey::parse(&mut c, &name.database).ok_or_else(unknown)?);
-            } else if c.eat("AUTO_INCREMENT") && c.eat_op(Op::Eq) {
-                let value = c
+                    .push(PgForeignKey::parse(&mut cursor, &name.database).ok_or_else(unknown)?);
+            } else if cursor.eat("AUTO_INCREMENT") && cursor.eat_op(Op::Eq) {
+                let value = cursor
                     .next()
-                    .and_then(|token| std::str::from_utf8(c.bytes(token)).ok()?.parse().ok());
+                    .and_then(|token| std::str::from_utf8(cursor.bytes(token)).ok()?.parse().ok());
                 new.next_id = value.ok_or_else(unknown)?;
             } else {
                 return Err(unknown());
             }
-            c.eat_op(Op::Comma);
+            cursor.eat_op(Op::Comma);
         }
         new.check().map_err(unsupported)?;
         self.backend.run(&ddl::retract(&old)).await?;

@@ -161,9 +161,9 @@ impl Session {
         &mut self,
         request: &Request<'_>,
         lexed: &Lexed,
-        c: Cursor<'_>,
+        cursor: Cursor<'_>,
     ) -> Outcome<Reply> {
-        let done = if has_word(c, "SELECT") || c.is_word_at(1, "STATEMENT") {
+        let done = if has_word(cursor, "SELECT") || cursor.is_word_at(1, "STATEMENT") {
             self.on_tables(request, lexed).await
         } else {
             self.pass(request).await

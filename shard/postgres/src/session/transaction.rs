@@ -37,29 +37,29 @@ pub(super) struct Transaction {
 }
 
 /// Reads an XID as the name of a prepared transaction: format, global id and branch qualifier.
-fn branch_name(c: &mut Cursor<'_>) -> Option<String> {
-    let global = c.string()?;
-    let branch = c.eat_op(Op::Comma).then(|| c.string())??;
-    let format = c
+fn branch_name(cursor: &mut Cursor<'_>) -> Option<String> {
+    let global = cursor.string()?;
+    let branch = cursor.eat_op(Op::Comma).then(|| cursor.string())??;
+    let format = cursor
         .eat_op(Op::Comma)
-        .then(|| c.next())?
+        .then(|| cursor.next())?
         .filter(|t| t.kind == TokenKind::Int)?;
     Some(format!(
         "{},{global},{branch}",
-        String::from_utf8_lossy(c.bytes(format))
+        String::from_utf8_lossy(cursor.bytes(format))
     ))
 }
 
-fn characteristics(mut c: Cursor<'_>) -> Characteristics {
+fn characteristics(mut cursor: Cursor<'_>) -> Characteristics {
     let mut out = Characteristics::default();
-    while !c.at_end() {
-        if c.eat_all(&["ISOLATION", "LEVEL"]) {
-            let words = std::iter::from_fn(|| c.spelling()).collect::<Vec<_>>();
+    while !cursor.at_end() {
+        if cursor.eat_all(&["ISOLATION", "LEVEL"]) {
+            let words = std::iter::from_fn(|| cursor.spelling()).collect::<Vec<_>>();
             out.isolation = Isolation::of(&words.join(" "));
-        } else if c.eat("READ") {
-            out.is_read_only = Some(c.eat("ONLY"));
+        } else if cursor.eat("READ") {
+            out.is_read_only = Some(cursor.eat("ONLY"));
         } else {
-            c.next();
+            cursor.next();
         }
     }
     out
@@ -117,34 +117,37 @@ impl Session {
     /// Runs a transaction control statement; `None` if it is none.
     pub(super) async fn control_transaction(
         &mut self,
-        mut c: Cursor<'_>,
+        mut cursor: Cursor<'_>,
     ) -> Option<Outcome<Reply>> {
-        let done = if c.eat_all(&["SET", "TRANSACTION"]) {
-            self.transaction.next = characteristics(c);
+        let done = if cursor.eat_all(&["SET", "TRANSACTION"]) {
+            self.transaction.next = characteristics(cursor);
             Ok(())
-        } else if c.eat_all(&["START", "TRANSACTION"])
-            || c.eat_all(&["XA", "START"])
-            || c.rest().len() == 1 && c.eat("BEGIN")
+        } else if cursor.eat_all(&["START", "TRANSACTION"])
+            || cursor.eat_all(&["XA", "START"])
+            || cursor.rest().len() == 1 && cursor.eat("BEGIN")
         {
-            self.begin(c).await
-        } else if c.eat_all(&["XA", "RECOVER"]) {
+            self.begin(cursor).await
+        } else if cursor.eat_all(&["XA", "RECOVER"]) {
             return Some(self.prepared_branches().await);
-        } else if c.eat_all(&["XA", "DECIDE"]) {
-            self.decide(c).await
-        } else if c.eat("XA") {
-            self.end_branch(c).await
-        } else if c.eat("SAVEPOINT") {
-            self.savepoint("SAVEPOINT", c).await
-        } else if c.eat_all(&["ROLLBACK", "TO", "SAVEPOINT"]) {
-            self.savepoint("ROLLBACK TO", c).await
-        } else if c.eat_all(&["RELEASE", "SAVEPOINT"]) {
-            self.savepoint("RELEASE", c).await
-        } else if let Some(verb) = c.eat_one(&["COMMIT", "ROLLBACK"]).filter(|_| c.at_end()) {
+        } else if cursor.eat_all(&["XA", "DECIDE"]) {
+            self.decide(cursor).await
+        } else if cursor.eat("XA") {
+            self.end_branch(cursor).await
+        } else if cursor.eat("SAVEPOINT") {
+            self.savepoint("SAVEPOINT", cursor).await
+        } else if cursor.eat_all(&["ROLLBACK", "TO", "SAVEPOINT"]) {
+            self.savepoint("ROLLBACK TO", cursor).await
+        } else if cursor.eat_all(&["RELEASE", "SAVEPOINT"]) {
+            self.savepoint("RELEASE", cursor).await
+        } else if let Some(verb) = cursor
+            .eat_one(&["COMMIT", "ROLLBACK"])
+            .filter(|_| cursor.at_end())
+        {
             self.forget_next_transaction();
             self.backend.end(verb).await
-        } else if c.eat_all(&["LOCK", "TABLES"]) {
-            self.lock_tables(c).await
-        } else if c.eat_all(&["UNLOCK", "TABLES"]) {
+        } else if cursor.eat_all(&["LOCK", "TABLES"]) {
+            self.lock_tables(cursor).await
+        } else if cursor.eat_all(&["UNLOCK", "TABLES"]) {
             if self.is_privileged() {
                 self.backend.end("COMMIT").await
             } else {
@@ -156,12 +159,12 @@ impl Session {
         Some(done.map(|()| Reply::done()))
     }
 
-    async fn begin(&mut self, c: Cursor<'_>) -> Outcome {
+    async fn begin(&mut self, cursor: Cursor<'_>) -> Outcome {
         self.backend.end("COMMIT").await?;
         self.refresh_variables().await?;
         let next = std::mem::take(&mut self.transaction.next);
         let isolation = next.isolation.unwrap_or(self.variables.isolation);
-        let is_read_only = characteristics(c).is_read_only.or(next.is_read_only);
+        let is_read_only = characteristics(cursor).is_read_only.or(next.is_read_only);
         self.transaction = Transaction {
             current: Characteristics {
                 isolation: Some(isolation),
@@ -169,7 +172,7 @@ impl Session {
             },
             ..Transaction::default()
         };
-        let wants_snapshot = (0..c.rest().len()).any(|n| c.is_word_at(n, "SNAPSHOT"));
+        let wants_snapshot = (0..cursor.rest().len()).any(|n| cursor.is_word_at(n, "SNAPSHOT"));
         let sql = match isolation {
             Isolation::RepeatableRead if wants_snapshot => {
                 "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT"
@@ -180,8 +183,8 @@ impl Session {
         self.backend.begin(sql).await
     }
 
-    async fn savepoint(&mut self, verb: &str, mut c: Cursor<'_>) -> Outcome {
-        let name = c.spelling().unwrap_or_default().to_lowercase();
+    async fn savepoint(&mut self, verb: &str, mut cursor: Cursor<'_>) -> Outcome {
+        let name = cursor.spelling().unwrap_or_default().to_lowercase();
         if verb == "SAVEPOINT" {
             self.begin_unless_autocommit().await?;
         }
@@ -231,10 +234,10 @@ impl Session {
     }
 
     /// Records the coordinator's decision on a distributed transaction: its id in hexadecimal, and the state.
-    async fn decide(&mut self, mut c: Cursor<'_>) -> Outcome {
+    async fn decide(&mut self, mut cursor: Cursor<'_>) -> Outcome {
         let values = [
-            c.string(),
-            c.eat_op(Op::Comma).then(|| c.string()).flatten(),
+            cursor.string(),
+            cursor.eat_op(Op::Comma).then(|| cursor.string()).flatten(),
         ];
         let sql = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
                    VALUES (decode($1, 'hex'), $2, date_trunc('second', clock_timestamp()))";
@@ -244,10 +247,10 @@ impl Session {
             .map(drop)
     }
 
-    async fn end_branch(&mut self, mut c: Cursor<'_>) -> Outcome {
-        let verb = c.eat_one(&["NAME", "END", "PREPARE", "COMMIT", "ROLLBACK"]);
+    async fn end_branch(&mut self, mut cursor: Cursor<'_>) -> Outcome {
+        let verb = cursor.eat_one(&["NAME", "END", "PREPARE", "COMMIT", "ROLLBACK"]);
         let (verb, name) = verb
-            .zip(branch_name(&mut c))
+            .zip(branch_name(&mut cursor))
             .ok_or_else(|| unsupported("this XA statement"))?;
         let is_own = self.transaction.prepared.as_ref() == Some(&name);
         match (verb, self.backend.is_in_transaction()) {
@@ -295,21 +298,21 @@ impl Session {
     }
 
     /// Locks tables for a schema change or a cutover, until UNLOCK TABLES or the next schema change.
-    async fn lock_tables(&mut self, mut c: Cursor<'_>) -> Outcome {
+    async fn lock_tables(&mut self, mut cursor: Cursor<'_>) -> Outcome {
         if !self.is_privileged() {
             return Err(unsupported("LOCK TABLES"));
         }
         self.backend.end("COMMIT").await?;
         self.refresh_variables().await?;
         let mut names = Vec::<TableName>::new();
-        while let Some(name) = c.object_name() {
+        while let Some(name) = cursor.object_name() {
             names.push(self.full_name(&name)?);
-            c.eat_one(&["READ", "WRITE"]);
-            if !c.eat_op(Op::Comma) {
+            cursor.eat_one(&["READ", "WRITE"]);
+            if !cursor.eat_op(Op::Comma) {
                 break;
             }
         }
-        let wait = if c.eat("NOWAIT") { " NOWAIT" } else { "" };
+        let wait = if cursor.eat("NOWAIT") { " NOWAIT" } else { "" };
         self.backend
             .configure(&self.variables.for_server(self.variables.lock_wait_s[1], 0))
             .await?;

@@ -181,7 +181,7 @@ impl Rewriter<'_> {
     fn column(
         &self,
         range: Range<usize>,
-        c: &Column,
+        column: &Column,
         collation: &str,
         to: Flavor,
     ) -> TranslatedItem {
@@ -199,7 +199,7 @@ impl Rewriter<'_> {
                 cuts.push((at..end, String::new()));
             } else if is("AUTO_INCREMENT") {
                 counter = Some(at..end);
-            } else if is("DEFAULT") && !to.mariadb && self.is_expression(at + 1, c) {
+            } else if is("DEFAULT") && !to.mariadb && self.is_expression(at + 1, column) {
                 end = self.end_of(at + 1);
                 cuts.push((at + 1..end, format!("({})", self.0.slice(at + 1..end))));
             }
@@ -211,7 +211,7 @@ impl Rewriter<'_> {
         TranslatedItem {
             text,
             standalone: self.splice(range, &cuts),
-            level: match c.generated {
+            level: match column.generated {
                 Some(_) => DependencyLevel::GeneratedColumn,
                 None => DependencyLevel::Column,
             },
@@ -219,9 +219,9 @@ impl Rewriter<'_> {
     }
 
     /// Returns true for a default that MySQL accepts only in parentheses.
-    fn is_expression(&self, at: usize, c: &Column) -> bool {
-        let is_long = c.base_type().ends_with("text") || c.base_type().ends_with("blob");
-        let is_datetime = matches!(c.base_type(), "datetime" | "timestamp");
+    fn is_expression(&self, at: usize, column: &Column) -> bool {
+        let is_long = column.base_type().ends_with("text") || column.base_type().ends_with("blob");
+        let is_datetime = matches!(column.base_type(), "datetime" | "timestamp");
         let is_call = self.is(at, TokenKind::Word) && self.end_of(at) > at + 1;
         is_call && !(is_datetime && self.0.is_word(at, "CURRENT_TIMESTAMP"))
             || is_long && (self.is(at, TokenKind::Str) || self.is(at, TokenKind::Hex))

@@ -16,10 +16,10 @@ use std::time::Duration;
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns true if the job has reached its goal and will not advance without another command.
-fn has_reached_goal(r: &ReshardView) -> bool {
-    match r.goal {
-        Goal::Ready => r.stage.starts_with("ready"),
-        Goal::CutOver => r.is_cut_over(),
+fn has_reached_goal(reshard_view: &ReshardView) -> bool {
+    match reshard_view.goal {
+        Goal::Ready => reshard_view.stage.starts_with("ready"),
+        Goal::CutOver => reshard_view.is_cut_over(),
         // These goals are reached when the job no longer exists.
         Goal::RolledBack | Goal::Finished => false,
     }
@@ -43,17 +43,21 @@ impl Bars {
         })
     }
 
-    fn show(&mut self, r: &ReshardView) {
-        let mut above = self.draw(r, None, r.rows());
-        above.set_prefix(r.job.to_string());
-        above.set_message(message(r));
-        for table in &r.tables {
+    fn show(&mut self, reshard_view: &ReshardView) {
+        let mut above = self.draw(reshard_view, None, reshard_view.rows());
+        above.set_prefix(reshard_view.job.to_string());
+        above.set_message(message(reshard_view));
+        for table in &reshard_view.tables {
             let (rows, phase) = match table.compared {
-                _ if r.is_cut_over() => (table.copied, "cut over"),
+                _ if reshard_view.is_cut_over() => (table.copied, "cut over"),
                 0 => (table.copied, "copied"),
                 rows => (rows, "verified"),
             };
-            above = self.draw(r, Some((&table.name, &above)), (rows, table.total));
+            above = self.draw(
+                reshard_view,
+                Some((&table.name, &above)),
+                (rows, table.total),
+            );
             above.set_message(format!("{} {phase}", table.name));
         }
     }
@@ -61,11 +65,11 @@ impl Bars {
     /// Updates the bar of a job, or of one of its tables. A new table bar is inserted below the given bar.
     fn draw(
         &mut self,
-        r: &ReshardView,
+        reshard_view: &ReshardView,
         table: Option<(&str, &ProgressBar)>,
         (done, total): (u64, u64),
     ) -> ProgressBar {
-        let key = (r.job, table.map(|(name, _)| name.to_string()));
+        let key = (reshard_view.job, table.map(|(name, _)| name.to_string()));
         let bar = self.all.entry(key).or_insert_with(|| {
             let bar = ProgressBar::new(0).with_style(self.style.clone());
             match table {
@@ -76,28 +80,32 @@ impl Bars {
         // Show an empty bar, not a full one, while the total is unknown.
         let total = total.max(1);
         bar.set_length(total);
-        bar.set_position(if r.is_cut_over() { total } else { done });
+        bar.set_position(if reshard_view.is_cut_over() {
+            total
+        } else {
+            done
+        });
         bar.clone()
     }
 }
 
-fn message(r: &ReshardView) -> String {
-    let mut out = r.stage.clone();
-    let (copied, total) = r.rows();
-    if let Some(left) = (total - copied).checked_div(r.rows_per_second) {
-        out += &format!(", {} rows/s, {left} s left", r.rows_per_second);
+fn message(reshard_view: &ReshardView) -> String {
+    let mut out = reshard_view.stage.clone();
+    let (copied, total) = reshard_view.rows();
+    if let Some(left) = (total - copied).checked_div(reshard_view.rows_per_second) {
+        out += &format!(", {} rows/s, {left} s left", reshard_view.rows_per_second);
     }
-    if !r.is_cut_over() {
+    if !reshard_view.is_cut_over() {
         out += &format!(
             ", lag {} ms, pause at most {} ms",
-            r.lag_ms, r.limits.pause_ms_max
+            reshard_view.lag_ms, reshard_view.limits.pause_ms_max
         );
     }
-    if let Some(ms) = r.pause_ms.filter(|_| r.is_cut_over()) {
+    if let Some(ms) = reshard_view.pause_ms.filter(|_| reshard_view.is_cut_over()) {
         out += &format!("; statements were buffered for {ms} ms");
     }
-    if !r.last_error.is_empty() {
-        out += &format!("; {}", r.last_error);
+    if !reshard_view.last_error.is_empty() {
+        out += &format!("; {}", reshard_view.last_error);
     }
     out
 }

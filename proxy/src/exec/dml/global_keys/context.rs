@@ -23,15 +23,19 @@ impl KeyContext<'_> {
     /// Evaluates `place`, again after fetching the collation weights that it lacked.
     pub(super) async fn with_weights<T>(
         self,
-        s: &Session,
+        session: &Session,
         place: impl Fn(&TextKeyCache) -> T,
     ) -> T {
-        let placed = place(&s.worker.text_keys);
-        if s.worker.text_keys.has_misses()
-            && collation_weights::fetch_missing(&s.worker, self.catalog, any_shard(s, self.catalog))
-                .await
+        let placed = place(&session.worker.text_keys);
+        if session.worker.text_keys.has_misses()
+            && collation_weights::fetch_missing(
+                &session.worker,
+                self.catalog,
+                any_shard(session, self.catalog),
+            )
+            .await
         {
-            return place(&s.worker.text_keys);
+            return place(&session.worker.text_keys);
         }
         placed
     }
@@ -39,13 +43,13 @@ impl KeyContext<'_> {
     /// Computes the placement of rows that a server returned.
     pub(in crate::exec::dml) async fn locate(
         self,
-        s: &Session,
+        session: &Session,
         rows: &[RowValues],
     ) -> Result<Vec<KeyedRow>, ExecError> {
         let each = |text_keys: &TextKeyCache| {
             Vec::from_iter(rows.iter().map(|row| self.keys.locate(row, text_keys)))
         };
-        let located = self.with_weights(s, each).await;
+        let located = self.with_weights(session, each).await;
         Ok(located.into_iter().collect::<Result<_, Refusal>>()?)
     }
 

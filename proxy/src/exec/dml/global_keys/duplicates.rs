@@ -49,29 +49,30 @@ struct ClaimedRows<'a> {
 
 /// Inserts the rows through `write`. Returns the number of rows that REPLACE deleted on other shards.
 pub(in crate::exec::dml) async fn insert(
-    s: &mut Session,
+    session: &mut Session,
     (cx, handling): (KeyContext<'_>, DuplicateHandling),
     rows: &[KeyedRow],
     mut write: impl RowWriter,
 ) -> Result<u64, ExecError> {
     if let Some(first) = rows.first() {
         // The first shard written coordinates, and may make changes that cannot be undone.
-        s.branches
-            .acquire(&s.worker, &s.client, first.shard, false)
+        session
+            .branches
+            .acquire(&session.worker, &session.client, first.shard, false)
             .await?;
     }
     let mut deleted = 0;
     for (n, batch) in rows.chunks(BATCH_ROWS).enumerate() {
-        let claimed = ClaimedRows::claim(s, cx, handling, batch).await?;
+        let claimed = ClaimedRows::claim(session, cx, handling, batch).await?;
         if batch.len() == 1 || claimed.are_independent() {
-            deleted += claimed.write(s, n * BATCH_ROWS, &mut write).await?;
+            deleted += claimed.write(session, n * BATCH_ROWS, &mut write).await?;
             continue;
         }
-        claimed.release_free(s, |_, _| true).await?;
+        claimed.release_free(session, |_, _| true).await?;
         for (offset, row) in batch.chunks(1).enumerate() {
-            let claimed = ClaimedRows::claim(s, cx, handling, row).await?;
+            let claimed = ClaimedRows::claim(session, cx, handling, row).await?;
             deleted += claimed
-                .write(s, n * BATCH_ROWS + offset, &mut write)
+                .write(session, n * BATCH_ROWS + offset, &mut write)
                 .await?;
         }
     }
@@ -80,7 +81,7 @@ pub(in crate::exec::dml) async fn insert(
 
 impl<'a> ClaimedRows<'a> {
     async fn claim(
-        s: &mut Session,
+        session: &mut Session,
         cx: KeyContext<'a>,
         handling: DuplicateHandling,
         rows: &'a [KeyedRow],
@@ -93,7 +94,7 @@ impl<'a> ClaimedRows<'a> {
             if candidates.is_empty() {
                 continue;
             }
-            let found = owners::find(s, cx, key, &candidates, SearchLock::ForUpdate).await?;
+            let found = owners::find(session, cx, key, &candidates, SearchLock::ForUpdate).await?;
             has_repeats |= found.has_repeats;
             let before = conflicts.len();
             conflicts.extend(found.owners.into_iter().map(|(n, existing)| Conflict {
@@ -159,28 +160,37 @@ impl<'a> ClaimedRows<'a> {
     /// Writes the rows, the first of which has position `first` in the statement, and corrects the entries.
     async fn write(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         first: usize,
         write: &mut impl RowWriter,
     ) -> Result<u64, ExecError> {
         let mut shards = Vec::with_capacity(self.rows.len());
         for position in 0..self.rows.len() {
-            shards.push(self.shard_for(s, position).await?);
+            shards.push(self.shard_for(session, position).await?);
         }
         let is_replace = self.handling == DuplicateHandling::Replace;
         let deleted = if is_replace {
-            self.delete_foreign(s).await?
+            self.delete_foreign(session).await?
         } else {
             0
         };
-        let affected = write(s, &Vec::from_iter((first..).zip(shards.iter().copied()))).await?;
+        let affected = write(
+            session,
+            &Vec::from_iter((first..).zip(shards.iter().copied())),
+        )
+        .await?;
         if is_replace {
-            return self.finish_replace(s, &shards).await.map(|()| deleted);
+            return self
+                .finish_replace(session, &shards)
+                .await
+                .map(|()| deleted);
         }
-        let is_unused = self.unused_values(s, &shards, affected).await?;
-        self.release_free(s, |key, position| is_unused.contains(&(key, position)))
-            .await?;
-        self.check_unindexed(s, &shards, |key, position| {
+        let is_unused = self.unused_values(session, &shards, affected).await?;
+        self.release_free(session, |key, position| {
+            is_unused.contains(&(key, position))
+        })
+        .await?;
+        self.check_unindexed(session, &shards, |key, position| {
             !is_unused.contains(&(key, position))
         })
         .await?;
@@ -189,13 +199,17 @@ impl<'a> ClaimedRows<'a> {
             && effects.changes_global_key
             && may_have_updated
         {
-            self.finish_update(s, &shards, effects).await?;
+            self.finish_update(session, &shards, effects).await?;
         }
         Ok(0)
     }
 
     /// Returns the shard on which the row at `position` meets the duplicate that a single server would.
-    async fn shard_for(&self, s: &mut Session, position: usize) -> Result<ShardId, ExecError> {
+    async fn shard_for(
+        &self,
+        session: &mut Session,
+        position: usize,
+    ) -> Result<ShardId, ExecError> {
         let row = &self.rows[position];
         let conflicts = Vec::from_iter(self.conflicts.iter().filter(|c| c.position == position));
         let mut sites = Vec::from_iter(conflicts.iter().map(|c| (c.key, c.existing.shard)));
@@ -216,7 +230,7 @@ impl<'a> ClaimedRows<'a> {
                         lock: SearchLock::ForUpdate,
                     };
                     let found = search
-                        .run(s, SearchScope::from([(row.shard, vec![0])]))
+                        .run(session, SearchScope::from([(row.shard, vec![0])]))
                         .await?;
                     sites.extend(found.iter().map(|_| (key, row.shard)));
                 }
@@ -236,7 +250,7 @@ impl<'a> ClaimedRows<'a> {
             let updated = self
                 .cx
                 .locate(
-                    s,
+                    session,
                     &Vec::from_iter(updated.map(|c| c.existing.values.clone())),
                 )
                 .await?;
@@ -269,7 +283,7 @@ impl<'a> ClaimedRows<'a> {
     }
 
     /// Deletes the duplicates on other shards than the new rows', and returns their number.
-    async fn delete_foreign(&self, s: &mut Session) -> Result<u64, ExecError> {
+    async fn delete_foreign(&self, session: &mut Session) -> Result<u64, ExecError> {
         let keys = self.cx.keys;
         let mut deleted = 0;
         for conflict in self.foreign_conflicts() {
@@ -277,7 +291,7 @@ impl<'a> ClaimedRows<'a> {
                 conflict.existing.shard,
                 keys.delete_row(conflict.key, &conflict.value),
             )];
-            let responses = in_transaction(s, keys, Some(&keys.table.name), &delete).await?;
+            let responses = in_transaction(session, keys, Some(&keys.table.name), &delete).await?;
             deleted += responses
                 .iter()
                 .flat_map(|r| &r.ok)
@@ -288,19 +302,23 @@ impl<'a> ClaimedRows<'a> {
     }
 
     /// Gives the values of the replaced rows to the new ones, and releases the rest.
-    async fn finish_replace(&self, s: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+    async fn finish_replace(
+        &self,
+        session: &mut Session,
+        shards: &[ShardId],
+    ) -> Result<(), ExecError> {
         let old = Vec::from_iter(self.conflicts.iter().map(|c| c.existing.values.clone()));
-        let old = self.cx.locate(s, &old).await?;
-        release(s, self.cx, &old, self.rows).await?;
-        self.check_unindexed(s, shards, |_, _| true).await?;
-        self.claim_unless_free(s, &old, self.rows).await
+        let old = self.cx.locate(session, &old).await?;
+        release(session, self.cx, &old, self.rows).await?;
+        self.check_unindexed(session, shards, |_, _| true).await?;
+        self.claim_unless_free(session, &old, self.rows).await
     }
 
     /// Finds the rows that ON DUPLICATE KEY UPDATE may have changed, and corrects their entries. A duplicate
     /// that only its shard knew of leaves its old entries behind.
     async fn finish_update(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         shards: &[ShardId],
         effects: KeyAssignments,
     ) -> Result<(), ExecError> {
@@ -344,24 +362,24 @@ impl<'a> ClaimedRows<'a> {
         let mut new: Vec<RowValues> = Vec::new();
         for ((shard, _), response) in selects
             .iter()
-            .zip(in_transaction(s, keys, None, &selects).await?)
+            .zip(in_transaction(session, keys, None, &selects).await?)
         {
-            for row in rows_of(s, *shard, &response)? {
+            for row in rows_of(session, *shard, &response)? {
                 new.push(keys.read_row(&row)?);
             }
         }
         new.sort_unstable();
         new.dedup();
-        let old = self.cx.locate(s, &old).await?;
-        let new = self.cx.locate(s, &new).await?;
-        release(s, self.cx, &old, &new).await?;
-        self.claim_unless_free(s, &old, &new).await
+        let old = self.cx.locate(session, &old).await?;
+        let new = self.cx.locate(session, &new).await?;
+        release(session, self.cx, &old, &new).await?;
+        self.claim_unless_free(session, &old, &new).await
     }
 
     /// Claims the values that `new` adds to `old`, except those that were claimed beforehand.
     async fn claim_unless_free(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         old: &[KeyedRow],
         new: &[KeyedRow],
     ) -> Result<(), ExecError> {
@@ -379,7 +397,7 @@ impl<'a> ClaimedRows<'a> {
             let known = Vec::from_iter(free.map(|c| c.value.clone()).chain(generated));
             let mut added = self.cx.only_in(key, new, old);
             added.retain(|c| !known.contains(&c.value));
-            claim_values(s, self.cx, key, &added).await?;
+            claim_values(session, self.cx, key, &added).await?;
         }
         Ok(())
     }
@@ -387,7 +405,7 @@ impl<'a> ClaimedRows<'a> {
     /// Returns the free values that no row has after the statement, as (key, position of the new row).
     async fn unused_values(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         shards: &[ShardId],
         affected: u64,
     ) -> Result<Vec<(&'a TrackedKey, usize)>, ExecError> {
@@ -396,7 +414,7 @@ impl<'a> ClaimedRows<'a> {
         let (are_inserted, may_take_values) = match self.handling {
             DuplicateHandling::Update(effects) => {
                 let is_one_insert =
-                    self.rows.len() == 1 && affected == 1 && !s.client.class.found_rows;
+                    self.rows.len() == 1 && affected == 1 && !session.client.class.found_rows;
                 (
                     is_one_insert || !self.may_conflict_locally(),
                     effects.changes_global_key,
@@ -424,7 +442,7 @@ impl<'a> ClaimedRows<'a> {
                 values: &values,
                 lock: SearchLock::OtherShards,
             };
-            for (n, _) in search.read(s, &scope).await? {
+            for (n, _) in search.read(session, &scope).await? {
                 unused.retain(|other| *other != (*key, free[n].position));
             }
         }
@@ -434,12 +452,18 @@ impl<'a> ClaimedRows<'a> {
     /// Deletes the entries of the free values that `is_unused` selects by key and row position.
     async fn release_free(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         is_unused: impl Fn(&'a TrackedKey, usize) -> bool,
     ) -> Result<(), ExecError> {
         for (key, free) in &self.free {
             let unused = free.iter().filter(|c| is_unused(key, c.position));
-            entries::delete(s, self.cx, key, &Vec::from_iter(unused.map(|c| &c.value))).await?;
+            entries::delete(
+                session,
+                self.cx,
+                key,
+                &Vec::from_iter(unused.map(|c| &c.value)),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -448,14 +472,14 @@ impl<'a> ClaimedRows<'a> {
     /// can see them.
     async fn check_unindexed(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         shards: &[ShardId],
         is_written: impl Fn(&'a TrackedKey, usize) -> bool,
     ) -> Result<(), ExecError> {
         for (key, free) in self.free.iter().filter(|(key, _)| !key.has_all_entries()) {
             let written = Vec::from_iter(free.iter().filter(|c| is_written(key, c.position)));
             let rows = Vec::from_iter(written.iter().map(|c| c.row.clone()));
-            reserve_ids(s, self.cx, &[], &rows).await?;
+            reserve_ids(session, self.cx, &[], &rows).await?;
             let values = Vec::from_iter(written.iter().map(|c| &c.value));
             let scope = self.cx.keys.shards().iter().map(|shard| {
                 let others = (0..written.len()).filter(|n| shards[written[*n].position] != *shard);
@@ -470,8 +494,8 @@ impl<'a> ClaimedRows<'a> {
                 values: &values,
                 lock: SearchLock::OtherShards,
             };
-            if !search.run(s, scope).await?.is_empty() {
-                s.branches.rollback_all().await;
+            if !search.run(session, scope).await?.is_empty() {
+                session.branches.rollback_all().await;
                 let table = self.cx.keys.table.name.to_string();
                 return Err(WriteError::DuplicateRace { table }.into());
             }

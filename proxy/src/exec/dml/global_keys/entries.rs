@@ -29,24 +29,24 @@ pub(super) struct TakenEntry {
 
 /// Inserts and locks the entries. Returns those that were taken, which keep their owners.
 pub(super) async fn insert(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     (key, index): (&TrackedKey, &Table),
     entries: &[IndexEntry<'_>],
 ) -> Result<Vec<TakenEntry>, ExecError> {
     // The table of a CREATE TABLE ... SELECT is dropped unless all its rows are committed.
-    let is_safe = is_locked(s) || s.client.ddl.filling.is_some();
-    if let Some(mode) = non_atomic_mode(s).filter(|_| !is_safe) {
+    let is_safe = is_locked(session) || session.client.ddl.filling.is_some();
+    if let Some(mode) = non_atomic_mode(session).filter(|_| !is_safe) {
         let table = cx.keys.table.name.to_string();
         let mode = mode.name().to_string();
         return Err(WriteError::GlobalIndexMode { table, mode }.into());
     }
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
-    let (mut placed, refusal) = place(s, cx, (key, index), &values).await;
+    let (mut placed, refusal) = place(session, cx, (key, index), &values).await;
     refusal.map_or(Ok(()), Err)?;
     let token = RandomState::new().hash_one(0u8) | 1;
     let claim = |at: &[usize]| cx.keys.claim_entries(key, index, &pick(entries, at), token);
-    let responses = send(s, cx, index, &placed, claim).await?;
+    let responses = send(session, cx, index, &placed, claim).await?;
     let mut responses = responses.iter();
     placed.retain(|_, at| {
         !responses
@@ -54,10 +54,10 @@ pub(super) async fn insert(
             .is_some_and(|response| are_all_new(at.len(), response))
     });
     let select = |at: &[usize]| cx.keys.contended_entries(key, index, &pick(&values, at));
-    let responses = send(s, cx, index, &placed, select).await?;
+    let responses = send(session, cx, index, &placed, select).await?;
     let mut taken = Vec::new();
     for ((shard, at), response) in placed.iter().zip(&responses) {
-        for mut row in rows_of(s, *shard, response)? {
+        for mut row in rows_of(session, *shard, response)? {
             let owner = OwnerHint(row.pop().flatten().unwrap_or_default());
             let equal = ordinals(row.first().and_then(Option::as_deref));
             let positions = equal.iter().filter_map(|n| at.get(*n).copied()).collect();
@@ -69,48 +69,48 @@ pub(super) async fn insert(
 
 /// Gives entries that are locked and have no row to new owners.
 pub(super) async fn take_over(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     key: &TrackedKey,
     index: &Table,
     entries: &[IndexEntry<'_>],
 ) -> Result<(), ExecError> {
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
-    let (placed, _) = place(s, cx, (key, index), &values).await;
+    let (placed, _) = place(session, cx, (key, index), &values).await;
     let overwrite = |at: &[usize]| cx.keys.overwrite_entries(key, index, &pick(entries, at));
-    send(s, cx, index, &placed, overwrite).await.map(drop)
+    send(session, cx, index, &placed, overwrite).await.map(drop)
 }
 
 /// Deletes the entries of values that no row has, if the key has an index and that can commit atomically.
 pub(super) async fn delete(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     key: &TrackedKey,
     values: &[&KeyTuple],
 ) -> Result<(), ExecError> {
-    let Some(index) = key.index().filter(|_| can_delete(s)) else {
+    let Some(index) = key.index().filter(|_| can_delete(session)) else {
         return Ok(());
     };
     for values in values.chunks(VALUES_MAX) {
         // A value that cannot be placed has no entry.
-        let (placed, _) = place(s, cx, (key, index), values).await;
+        let (placed, _) = place(session, cx, (key, index), values).await;
         let delete = |at: &[usize]| cx.keys.delete_entries(key, index, &pick(values, at));
-        send(s, cx, index, &placed, delete).await?;
+        send(session, cx, index, &placed, delete).await?;
     }
     Ok(())
 }
 
 /// Returns true if the session's deletes remove entries too.
-pub(super) fn can_delete(s: &Session) -> bool {
-    !is_locked(s) && non_atomic_mode(s).is_none()
+pub(super) fn can_delete(session: &Session) -> bool {
+    !is_locked(session) && non_atomic_mode(session).is_none()
 }
 
-fn is_locked(s: &Session) -> bool {
-    s.branches.locked().next().is_some()
+fn is_locked(session: &Session) -> bool {
+    session.branches.locked().next().is_some()
 }
 
-fn non_atomic_mode(s: &Session) -> Option<TransactionMode> {
-    let mode = s.branches.mode(&s.worker, &s.client);
+fn non_atomic_mode(session: &Session) -> Option<TransactionMode> {
+    let mode = session.branches.mode(&session.worker, &session.client);
     matches!(mode, TransactionMode::Single | TransactionMode::BestEffort).then_some(mode)
 }
 
@@ -125,7 +125,7 @@ fn are_all_new(rows: usize, response: &ServerResponse) -> bool {
 /// Groups the values by the shard of their entries, sorted so that sessions lock them in the same order. Also
 /// returns the refusal for the first value that cannot be placed.
 async fn place(
-    s: &Session,
+    session: &Session,
     cx: KeyContext<'_>,
     index: (&TrackedKey, &Table),
     values: &[&KeyTuple],
@@ -144,7 +144,7 @@ async fn place(
         }
         (placed, refusal)
     };
-    cx.with_weights(s, group).await
+    cx.with_weights(session, group).await
 }
 
 pub(super) fn pick<T: Copy>(all: &[T], positions: &[usize]) -> Vec<T> {
@@ -152,16 +152,16 @@ pub(super) fn pick<T: Copy>(all: &[T], positions: &[usize]) -> Vec<T> {
 }
 
 async fn send(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     index: &Table,
     placed: &ByShard,
     statement: impl Fn(&[usize]) -> String,
 ) -> Result<Vec<ServerResponse>, ExecError> {
     let statements = Vec::from_iter(placed.iter().map(|(shard, at)| (*shard, statement(at))));
-    if is_locked(s) {
-        first_error(outside_transaction(s, &statements).await?)
+    if is_locked(session) {
+        first_error(outside_transaction(session, &statements).await?)
     } else {
-        in_transaction(s, cx.keys, Some(&index.name), &statements).await
+        in_transaction(session, cx.keys, Some(&index.name), &statements).await
     }
 }

@@ -19,7 +19,7 @@ const SAVEPOINT: &str = "__shardwright_keys";
 /// Writes the rows and their entries atomically. `write` sends each row to its own shard, and `step` builds
 /// the write that sends some rows to other shards. Returns all parts as they ran.
 pub(crate) async fn execute(
-    s: &mut Session,
+    session: &mut Session,
     (global, rows): (&GlobalInsert, &[KeyedRow]),
     write: Write,
     step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
@@ -30,12 +30,12 @@ pub(crate) async fn execute(
         catalog: run.catalog,
     };
     cx.check_transactional()?;
-    let (write, mut done) = run_atomically(s, SAVEPOINT, async |s| {
+    let (write, mut done) = run_atomically(session, SAVEPOINT, async |session| {
         if global.handling != DuplicateHandling::Error {
-            return Box::pin(in_steps(s, (cx, global.handling), rows, step)).await;
+            return Box::pin(in_steps(session, (cx, global.handling), rows, step)).await;
         }
-        let done = execute_step(s, write.clone()).await?;
-        claim(s, cx, &[], rows).await?;
+        let done = execute_step(session, write.clone()).await?;
+        claim(session, cx, &[], rows).await?;
         Ok((write, done))
     })
     .await?;
@@ -48,17 +48,17 @@ pub(crate) async fn execute(
 }
 
 async fn in_steps(
-    s: &mut Session,
+    session: &mut Session,
     handling: (KeyContext<'_>, DuplicateHandling),
     rows: &[KeyedRow],
     step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
 ) -> Result<(Write, WriteResult), ExecError> {
-    let mut all = step(s, &[]);
+    let mut all = step(session, &[]);
     let mut responses = Vec::new();
     let mut warnings = Diagnostics::default();
-    let write_rows = async |s: &mut Session, placed: &[(usize, ShardId)]| {
-        let write = step(s, placed);
-        let done = execute_step(s, write.clone()).await?;
+    let write_rows = async |session: &mut Session, placed: &[(usize, ShardId)]| {
+        let write = step(session, placed);
+        let done = execute_step(session, write.clone()).await?;
         all.parts.extend(write.parts);
         all.rows.extend(write.rows);
         warnings.add(done.warnings);
@@ -69,7 +69,7 @@ async fn in_steps(
         responses.extend(done.responses);
         Ok(affected)
     };
-    let deleted = duplicates::insert(s, handling, rows, write_rows).await?;
+    let deleted = duplicates::insert(session, handling, rows, write_rows).await?;
     let mut ok = combine_ok(&all, &responses);
     count_deleted(&mut ok, deleted);
     Ok((

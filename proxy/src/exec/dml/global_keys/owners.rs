@@ -28,13 +28,13 @@ pub(super) struct Ownership {
 /// Locks the entries of the values, and returns their existing rows. The entries of all other values then
 /// name the new rows, unless a duplicate is about to fail the statement.
 pub(super) async fn find(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     key: &TrackedKey,
     candidates: &[Candidate<'_>],
     lock: SearchLock,
 ) -> Result<Ownership, ExecError> {
-    let is_adapted = |shard: &ShardId| !s.worker.catalog().is_native(*shard);
+    let is_adapted = |shard: &ShardId| !session.worker.catalog().is_native(*shard);
     let is_on_postgres = cx.keys.shards().iter().any(is_adapted);
     // PostgreSQL hides uncommitted rows from locking reads, so two racing writers would both succeed.
     if is_on_postgres && !key.has_all_entries() && !candidates.is_empty() {
@@ -45,7 +45,7 @@ pub(super) async fn find(
     let values = Vec::from_iter(candidates.iter().map(|c| &c.value));
     let entries = Vec::from_iter(candidates.iter().map(|c| (&c.value, &c.row.hint)));
     let taken = match key.index() {
-        Some(index) => entries::insert(s, cx, (key, index), &entries).await?,
+        Some(index) => entries::insert(session, cx, (key, index), &entries).await?,
         None => Vec::new(),
     };
     if taken.is_empty() && key.has_all_entries() {
@@ -61,7 +61,7 @@ pub(super) async fn find(
         values: &values,
         lock,
     };
-    let mut owners = search.read(s, &hinted).await?;
+    let mut owners = search.read(session, &hinted).await?;
     let is_failing =
         |owners: &[(usize, FoundRow)]| lock == SearchLock::OtherShards && !owners.is_empty();
     let has_no_owner =
@@ -79,12 +79,12 @@ pub(super) async fn find(
         };
         open.retain(|n| has_no_owner(&owners, *n));
         let scope = full_scope(cx, &open, is_searched);
-        owners.extend(search.run(s, scope).await?);
+        owners.extend(search.run(session, scope).await?);
     }
     if let Some(index) = key.index().filter(|_| !is_failing(&owners)) {
         let stale = contended.iter().filter(|n| has_no_owner(&owners, **n));
         entries::take_over(
-            s,
+            session,
             cx,
             key,
             index,

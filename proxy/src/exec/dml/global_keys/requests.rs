@@ -63,13 +63,13 @@ pub(super) async fn in_transaction(
 
 /// Runs one statement on each shard with autocommit, at READ COMMITTED. The responses may be errors.
 pub(super) async fn outside_transaction(
-    s: &Session,
+    session: &Session,
     statements: &[(ShardId, String)],
 ) -> Result<Vec<ServerResponse>, ExecError> {
     let work = async {
         let shards = Vec::from_iter(statements.iter().map(|(shard, _)| *shard));
         let settings = adjust_for_copy(Settings::default());
-        let mut conns = SideConns::with_settings(s, &shards, settings, COMMITTED).await?;
+        let mut conns = SideConns::with_settings(session, &shards, settings, COMMITTED).await?;
         let responses = exchange(&mut conns, statements).await?;
         for shard in shards {
             // MariaDB reports NOWAIT as a change of the session's state.
@@ -77,7 +77,7 @@ pub(super) async fn outside_transaction(
         }
         Ok(responses)
     };
-    s.cancellable(work).await?
+    session.cancellable(work).await?
 }
 
 async fn exchange(
@@ -118,16 +118,16 @@ pub(super) fn first_error(
 
 /// Decodes the rows of a text protocol response.
 pub(super) fn rows_of(
-    s: &Session,
+    session: &Session,
     shard: ShardId,
     response: &ServerResponse,
 ) -> Result<Vec<TextRow>, ExecError> {
-    Ok(response.rows().map_err(|e| malformed(s, shard, e))?.1)
+    Ok(response.rows().map_err(|e| malformed(session, shard, e))?.1)
 }
 
 /// The error for a response that cannot be decoded.
-pub(super) fn malformed(s: &Session, shard: ShardId, why: wire::Malformed) -> ExecError {
-    let shard = s.worker.catalog().shard_name(shard).to_string();
+pub(super) fn malformed(session: &Session, shard: ShardId, why: wire::Malformed) -> ExecError {
+    let shard = session.worker.catalog().shard_name(shard).to_string();
     let what = why.to_string();
     AvailabilityError::ProtocolViolation { shard, what }.into()
 }

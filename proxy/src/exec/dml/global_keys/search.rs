@@ -54,7 +54,7 @@ impl Search<'_> {
     /// Locks and returns the rows, each with the position of its value. Missing values get gap locks.
     pub(super) async fn read(
         self,
-        s: &mut Session,
+        session: &mut Session,
         scope: &SearchScope,
     ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
         let keys = self.cx.keys;
@@ -63,10 +63,10 @@ impl Search<'_> {
             SearchLock::ForUpdate => (KeyReadLock::Exclusive, Some(&keys.table.name)),
         };
         let statements = self.statements(scope, |values| keys.find_rows(self.key, values, lock));
-        let responses = in_transaction(s, keys, written, &statements).await?;
+        let responses = in_transaction(session, keys, written, &statements).await?;
         let mut found = Vec::new();
         for ((shard, positions), response) in scope.iter().zip(&responses) {
-            for row in rows_of(s, *shard, response)? {
+            for row in rows_of(session, *shard, response)? {
                 let shard = *shard;
                 let values = keys.read_row(row.get(1..).unwrap_or_default())?;
                 let equal = ordinals(row.first().and_then(Option::as_deref));
@@ -85,24 +85,24 @@ impl Search<'_> {
     /// of them, and waits for provisional deletes.
     pub(super) async fn run(
         self,
-        s: &mut Session,
+        session: &mut Session,
         mut scope: SearchScope,
     ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
         let until = Instant::now() + IN_DOUBT_WAIT;
         let mut rereads = 0;
-        let mut suspects = self.probe(s, &scope).await?;
+        let mut suspects = self.probe(session, &scope).await?;
         let mut found = Vec::new();
         loop {
-            found.extend(self.read(s, &suspects).await?);
+            found.extend(self.read(session, &suspects).await?);
             for positions in scope.values_mut() {
                 positions.retain(|position| found.iter().all(|(other, _)| other != position));
             }
             scope.retain(|_, positions| !positions.is_empty());
             let is_decided = self.lock == SearchLock::OtherShards && !found.is_empty();
-            if is_decided || !s.worker.flavor.get().mariadb {
+            if is_decided || !session.worker.flavor.get().mariadb {
                 return Ok(found);
             }
-            let presence = self.presence(s, &scope).await?;
+            let presence = self.presence(session, &scope).await?;
             let having = |wanted| {
                 scope
                     .iter()
@@ -120,30 +120,33 @@ impl Search<'_> {
             } else if Instant::now() < until {
                 tokio::time::sleep(IN_DOUBT_POLL).await;
             } else {
-                s.branches.rollback_all().await;
+                session.branches.rollback_all().await;
                 return Err(TransactionError::RolledBackForUndo.into());
             }
         }
     }
 
     /// Narrows the scope to the shards on which a value exists or is being written, or that did not respond.
-    async fn probe(self, s: &Session, scope: &SearchScope) -> Result<SearchScope, ExecError> {
+    async fn probe(self, session: &Session, scope: &SearchScope) -> Result<SearchScope, ExecError> {
         let shards = Vec::from_iter(scope.keys().copied());
         // Other connections would wait for the session's table locks.
-        if shards.is_empty() || s.branches.locked().next().is_some() || may_starve(s, &shards) {
+        if shards.is_empty()
+            || session.branches.locked().next().is_some()
+            || may_starve(session, &shards)
+        {
             return Ok(scope.clone());
         }
-        let is_mariadb = s.worker.flavor.get().mariadb;
+        let is_mariadb = session.worker.flavor.get().mariadb;
         let statements = self.statements(scope, |values| {
             self.cx.keys.probe_rows(self.key, values, is_mariadb)
         });
-        let wait = s.worker.shared.pool.probe_wait_ms.millis();
-        let responses = match tokio::time::timeout(wait, outside_transaction(s, &statements)).await
-        {
-            Ok(Ok(responses)) => responses,
-            Ok(Err(error @ ExecError::Gone)) => return Err(error),
-            _ => return Ok(scope.clone()),
-        };
+        let wait = session.worker.shared.pool.probe_wait_ms.millis();
+        let responses =
+            match tokio::time::timeout(wait, outside_transaction(session, &statements)).await {
+                Ok(Ok(responses)) => responses,
+                Ok(Err(error @ ExecError::Gone)) => return Err(error),
+                _ => return Ok(scope.clone()),
+            };
         let mut is_empty = responses
             .iter()
             .map(|r| r.err.is_none() && r.raw_rows().is_ok_and(|(_, rows)| rows.is_empty()));
@@ -154,17 +157,20 @@ impl Search<'_> {
 
     async fn presence(
         self,
-        s: &Session,
+        session: &Session,
         scope: &SearchScope,
     ) -> Result<Vec<RowPresence>, ExecError> {
         let conditions =
             self.statements(scope, |values| self.cx.keys.row_condition(self.key, values));
         let table = &self.cx.keys.table.name;
-        let reads_table = s.branches.locked().next().is_none();
+        let reads_table = session.branches.locked().next().is_none();
         let each = conditions.iter();
-        let each = each
-            .map(|(shard, condition)| s.worker.row_presence(*shard, table, condition, reads_table));
-        Ok(s.cancellable(try_join_all(each)).await??)
+        let each = each.map(|(shard, condition)| {
+            session
+                .worker
+                .row_presence(*shard, table, condition, reads_table)
+        });
+        Ok(session.cancellable(try_join_all(each)).await??)
     }
 
     fn statements(

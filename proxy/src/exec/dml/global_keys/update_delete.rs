@@ -31,19 +31,19 @@ const ROWS_MAX: u64 = 2_000;
 /// Runs the statement on `shards` if `is_ready` agrees. Returns `None`, with nothing changed or sent to the
 /// client, if it does not, or if only a staged write can tell how the keys change.
 pub(crate) async fn run(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     shards: &[ShardId],
     run: Run<'_>,
     is_ready: impl AsyncFnOnce(&mut Session) -> Result<bool, ExecError>,
 ) -> Result<Option<Outcome>, ExecError> {
-    let Some(change) = f.tracked_change() else {
+    let Some(change) = query.tracked_change() else {
         return Ok(None);
     };
-    let next = s.branches.next.clone();
-    let done = run_atomically(s, SAVEPOINT, async |s| {
-        if is_ready(s).await? {
-            execute(s, f, change, shards, run).await
+    let next = session.branches.next.clone();
+    let done = run_atomically(session, SAVEPOINT, async |session| {
+        if is_ready(session).await? {
+            execute(session, query, change, shards, run).await
         } else {
             Err(untracked(change))
         }
@@ -53,7 +53,7 @@ pub(crate) async fn run(
             if matches!(e.cause(), Cause::Write(WriteError::GlobalKeyUpdated { .. })) =>
         {
             // SET TRANSACTION applies to the next attempt.
-            s.branches.next = next;
+            session.branches.next = next;
             return Ok(None);
         }
         done => done?,
@@ -61,9 +61,11 @@ pub(crate) async fn run(
     if let [only] = &done.responses[..] {
         done.ok.last_insert_id = only.ok.as_ref().map_or(0, |ok| ok.last_insert_id);
     }
-    let outcome = cross_shard_write::respond(s, shards.into(), done, run.more);
+    let outcome = cross_shard_write::respond(session, shards.into(), done, run.more);
     Ok(Some(Outcome {
-        insert_id: outcome.insert_id.filter(|_| f.flags.sets_last_insert_id),
+        insert_id: outcome
+            .insert_id
+            .filter(|_| query.flags.sets_last_insert_id),
         ..outcome
     }))
 }
@@ -74,8 +76,8 @@ fn untracked(change: &TrackedChange) -> ExecError {
 }
 
 async fn execute(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     change: &TrackedChange,
     shards: &[ShardId],
     run: Run<'_>,
@@ -84,78 +86,80 @@ async fn execute(
         keys: &change.keys,
         catalog: run.catalog,
     };
-    let write = Write::same(shards, leased::request(s, run), false, f.flags);
-    if change.deletes && !entries::can_delete(s) {
-        return execute_step(s, write).await;
+    let write = Write::same(shards, leased::request(session, run), false, query.flags);
+    if change.deletes && !entries::can_delete(session) {
+        return execute_step(session, write).await;
     }
     cx.check_transactional()?;
-    let limit = change.limit(&run.route_context(s).args);
+    let limit = change.limit(&run.route_context(session).args);
     // One more row than an UPDATE may change shows that its LIMIT chooses among the rows.
     let wanted = limit
         .unwrap_or(u64::MAX)
         .saturating_add(u64::from(!change.deletes));
-    let (old, is_complete) = read_before(s, f, change, shards, wanted.min(ROWS_MAX), run).await?;
+    let (old, is_complete) =
+        read_before(session, query, change, shards, wanted.min(ROWS_MAX), run).await?;
     let count = old.len() as u64;
     // Without gap locks, a row that is committed meanwhile may take the place of one that was read.
-    let may_choose = limit.is_some_and(|limit| count > limit || count == limit && !locks_gaps(s));
+    let may_choose =
+        limit.is_some_and(|limit| count > limit || count == limit && !locks_gaps(session));
     let needs_staging = if change.deletes {
-        !is_complete && f.can_gather()
+        !is_complete && query.can_gather()
     } else {
         !is_complete || may_choose
     };
     if needs_staging {
         return Err(untracked(change));
     }
-    let old = cx.locate(s, &old).await?;
-    let done = execute_step(s, write).await?;
+    let old = cx.locate(session, &old).await?;
+    let done = execute_step(session, write).await?;
     if !change.deletes && info_number(&done.ok.info, 0).unwrap_or(0) != count {
         return Err(untracked(change));
     }
     let new = if change.deletes && limit.is_none() {
         Vec::new()
     } else {
-        read_after(s, cx, &old).await?
+        read_after(session, cx, &old).await?
     };
     if !change.deletes && new.len() != old.len() {
         // A primary key has changed.
         return Err(untracked(change));
     }
-    release(s, cx, &old, &new).await?;
-    claim(s, cx, &old, &new).await?;
+    release(session, cx, &old, &new).await?;
+    claim(session, cx, &old, &new).await?;
     Ok(done)
 }
 
 /// Maintains the global keys of rows that were all deleted, or updated without a change of primary key.
 pub(in crate::exec::dml) async fn update_entries(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     old: &[KeyedRow],
     deletes: bool,
 ) -> Result<(), ExecError> {
     if deletes || cx.keys.global().next().is_none() {
-        return release(s, cx, old, &[]).await;
+        return release(session, cx, old, &[]).await;
     }
-    let new = read_after(s, cx, old).await?;
-    release(s, cx, old, &new).await?;
-    claim(s, cx, old, &new).await
+    let new = read_after(session, cx, old).await?;
+    release(session, cx, old, &new).await?;
+    claim(session, cx, old, &new).await
 }
 
 /// Locks up to `rows` of the statement's rows on each shard and returns their keys, and whether
 /// [`ROWS_MAX`] was enough.
 async fn read_before(
-    s: &mut Session,
-    f: &QueryPlan,
+    session: &mut Session,
+    query: &QueryPlan,
     change: &TrackedChange,
     shards: &[ShardId],
     rows: u64,
     run: Run<'_>,
 ) -> Result<(Vec<RowValues>, bool), ExecError> {
-    let (text, params) = change.select(&run.route_context(s).args, rows);
+    let (text, params) = change.select(&run.route_context(session).args, rows);
     let text: Rc<[u8]> = text.into();
     let request = match run.bound {
         None => Request::Query(text),
         Some(bound) => {
-            let key = statement_key(s, &text, s.client.database.on_servers());
+            let key = statement_key(session, &text, session.client.database.on_servers());
             bound.request_of(
                 text,
                 key,
@@ -163,11 +167,13 @@ async fn read_before(
             )
         }
     };
-    let done = execute_step(s, Write::same(shards, request, false, f.flags)).await?;
+    let done = execute_step(session, Write::same(shards, request, false, query.flags)).await?;
     let mut all = Vec::new();
     let mut is_complete = true;
     for (shard, response) in shards.iter().zip(&done.responses) {
-        let (columns, rows) = response.raw_rows().map_err(|e| malformed(s, *shard, e))?;
+        let (columns, rows) = response
+            .raw_rows()
+            .map_err(|e| malformed(session, *shard, e))?;
         let shape = RowShape {
             columns: &columns,
             format: run.format(),
@@ -176,7 +182,7 @@ async fn read_before(
         for row in rows {
             let mut cells = Vec::with_capacity(columns.len());
             let read = shape.each(row, |_, cell| cells.push(cell.map(<[u8]>::to_vec)));
-            read.map_err(|e| malformed(s, *shard, e))?;
+            read.map_err(|e| malformed(session, *shard, e))?;
             all.push(change.keys.read_row(&cells)?);
         }
     }
@@ -185,7 +191,7 @@ async fn read_before(
 
 /// Reads the rows again by their primary keys.
 async fn read_after(
-    s: &mut Session,
+    session: &mut Session,
     cx: KeyContext<'_>,
     old: &[KeyedRow],
 ) -> Result<Vec<KeyedRow>, ExecError> {
@@ -207,11 +213,11 @@ async fn read_after(
         };
         new.extend(
             search
-                .read(s, &scope)
+                .read(session, &scope)
                 .await?
                 .into_iter()
                 .map(|(_, row)| row.values),
         );
     }
-    cx.locate(s, &new).await
+    cx.locate(session, &new).await
 }

@@ -22,15 +22,15 @@ pub(super) struct InputStream {
 impl InputStream {
     /// Sends the query of `run`. The caller must read it to its end, or the transaction is lost.
     pub(super) async fn open(
-        s: &mut Session,
+        session: &mut Session,
         shard: ShardId,
         run: Run<'_>,
     ) -> Result<Self, ExecError> {
-        control::savepoint(s, BEFORE_BATCHES).await?;
-        let request = leased::request(s, run);
-        let queued = leased::send(s, shard, &request, (run.plan.flags, None)).await?;
+        control::savepoint(session, BEFORE_BATCHES).await?;
+        let request = leased::request(session, run);
+        let queued = leased::send(session, shard, &request, (run.plan.flags, None)).await?;
         queued.map_err(ExecError::Server)?;
-        let conn = s.branches.held(shard)?.conn()?;
+        let conn = session.branches.held(shard)?.conn()?;
         conn.flush().await?;
         let rows = RowStream::new(conn, ROW_BYTES_MAX);
         Ok(Self { shard, rows })
@@ -39,7 +39,7 @@ impl InputStream {
     /// Passes the next batch to `sink`. Without one, discards all remaining rows.
     pub(super) async fn read(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         sink: Option<&dyn RowSink<()>>,
     ) -> ExecResult {
         let rows = &mut self.rows;
@@ -60,10 +60,11 @@ impl InputStream {
             }
             Ok(())
         };
-        s.branches
-            .follow_lock_waits(&s.worker.lock_waits, s.client.info.id);
-        if let Err(error) = leased::run_command(s, self.shard, reading).await {
-            return Err(s.branches.abort_unless_server(error).await);
+        session
+            .branches
+            .follow_lock_waits(&session.worker.lock_waits, session.client.info.id);
+        if let Err(error) = leased::run_command(session, self.shard, reading).await {
+            return Err(session.branches.abort_unless_server(error).await);
         }
         if let (Some(sink), Some(StreamEnd::Rows(end))) = (sink, rows.end()) {
             sink.end(&mut (), *end);

@@ -60,14 +60,14 @@ struct Inserter<'a> {
 
 /// Inserts the new rows on their shards and updates `response`.
 pub(super) async fn write(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
     added: &Added,
     run: Run<'_>,
     response: &mut WriteResponse,
 ) -> Result<(), ExecError> {
-    let ids = ids(s, gather, staging, added).await?;
+    let ids = ids(session, gather, staging, added).await?;
     let generated = ids.as_ref().and_then(|ids| ids.generated.clone());
     let allocated = &generated.unwrap_or_else(no_ids);
     let gives_ids = ids.as_ref().is_some_and(|ids| ids.has_explicit);
@@ -83,14 +83,18 @@ pub(super) async fn write(
     if inserter.needs_client_settings() {
         gather
             .conn()?
-            .plan_session(&client_settings(&s.worker, &s.client), None);
+            .plan_session(&client_settings(&session.worker, &session.client), None);
         check_timestamps(gather, staging).await?;
     }
     match GlobalKeys::of(run.catalog, &staging.table)?
         .filter(|keys| gives_ids || keys.has_indexed_key())
     {
-        Some(keys) => Box::pin(inserter.with_global_keys(s, gather, &keys)).await?,
-        None => drop(inserter.step(s, gather, &staging.new_rows(), &[]).await?),
+        Some(keys) => Box::pin(inserter.with_global_keys(session, gather, &keys)).await?,
+        None => drop(
+            inserter
+                .step(session, gather, &staging.new_rows(), &[])
+                .await?,
+        ),
     }
     let has_query = matches!(&run.plan.statement, Statement::Insert(Some(insert))
         if matches!(insert.source, InsertSource::Select(_)));
@@ -113,7 +117,7 @@ pub(super) async fn write(
         ids.as_ref(),
         (counts_itself, run.plan.flags.loads),
     );
-    report_id(s, staging, added, run, allocated, response).await?;
+    report_id(session, staging, added, run, allocated, response).await?;
     if response.insert_id.is_none() && added.on_duplicate.is_some() {
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
         response.insert_id = by_expression;
@@ -121,7 +125,7 @@ pub(super) async fn write(
     }
     if added.returning.is_some()
         && let Some(assign_ids) =
-            staging.assign_ids(allocated.clone(), s.client.settings.zero_is_value)
+            staging.assign_ids(allocated.clone(), session.client.settings.zero_is_value)
     {
         gather.conn()?.run(&assign_ids).await?;
     }
@@ -149,7 +153,7 @@ impl Inserter<'_> {
     /// Inserts all rows and enforces the table's global keys.
     async fn with_global_keys(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         gather: &mut GatherConn,
         keys: &GlobalKeys,
     ) -> Result<(), ExecError> {
@@ -159,25 +163,25 @@ impl Inserter<'_> {
         let cx = KeyContext { keys, catalog };
         cx.check_transactional()?;
         if handling == DuplicateHandling::Error {
-            self.step(s, gather, &staging.new_rows(), &[]).await?;
+            self.step(session, gather, &staging.new_rows(), &[]).await?;
         }
         let mut new_rows = NewRows::of(
             staging,
             self.allocated.clone(),
-            s.client.settings.zero_is_value,
+            session.client.settings.zero_is_value,
         );
-        while let Some((numbers, rows)) = new_rows.next(s, gather, cx).await? {
+        while let Some((numbers, rows)) = new_rows.next(session, gather, cx).await? {
             if handling == DuplicateHandling::Error {
-                claim(s, cx, &[], &rows).await?;
+                claim(session, cx, &[], &rows).await?;
                 continue;
             }
-            let write = async |s: &mut Session, placed: &[(usize, ShardId)]| {
+            let write = async |session: &mut Session, placed: &[(usize, ShardId)]| {
                 let number = |row: Option<&(usize, ShardId)>| row.map_or(0, |(n, _)| numbers[*n]);
                 let select =
                     staging.new_rows_between(number(placed.first()), number(placed.last()));
-                self.step(s, gather, &select, placed).await
+                self.step(session, gather, &select, placed).await
             };
-            let deleted = duplicates::insert(s, (cx, handling), &rows, write).await?;
+            let deleted = duplicates::insert(session, (cx, handling), &rows, write).await?;
             self.sum.affected += deleted;
             self.sum.info = add_info(&self.sum.info, format!("0 {deleted} 0").as_bytes());
         }
@@ -188,7 +192,7 @@ impl Inserter<'_> {
     /// affected rows.
     async fn step(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         gather: &mut GatherConn,
         select: &str,
         placed: &[(usize, ShardId)],
@@ -199,10 +203,10 @@ impl Inserter<'_> {
         let tail = tail(added, run);
         let has_triggers = self.has_triggers();
         let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
-        let clock = common_time(s);
+        let clock = common_time(session);
         let counted = counted(run.catalog, &staging.table);
         let tail_bound = run.bound.filter(|_| !tail.is_empty());
-        let mut preset = self.by_expression.unwrap_or(s.client.last.insert_id);
+        let mut preset = self.by_expression.unwrap_or(session.client.last.insert_id);
         if self.checks_lost_id() {
             preset = insert_id::preset(run.plan.flags, preset);
         }
@@ -216,7 +220,7 @@ impl Inserter<'_> {
         };
         let insert =
             RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
-        let sums = run_steps(s, gather.thread(), async |mut sources| {
+        let sums = run_steps(session, gather.thread(), async |mut sources| {
             if self.needs_client_settings() {
                 sources = sources.with_client_settings();
             }
@@ -273,7 +277,7 @@ fn flags_of(range: TokenRange, run: Run<'_>) -> StatementFlags {
 
 /// Reports the first allocated id that an inserted row actually has.
 async fn report_id(
-    s: &mut Session,
+    session: &mut Session,
     staging: &StagingTable,
     added: &Added,
     run: Run<'_>,
@@ -288,9 +292,14 @@ async fn report_id(
         let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
         let reported = (&mut response.ok, &mut response.diagnostics);
-        response.insert_id =
-            last_insert_id::first_inserted(s, &staging.table, shards, allocated.clone(), reported)
-                .await;
+        response.insert_id = last_insert_id::first_inserted(
+            session,
+            &staging.table,
+            shards,
+            allocated.clone(),
+            reported,
+        )
+        .await;
         response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
     }
     let rows_end = added
@@ -405,7 +414,7 @@ impl Ids {
 
 /// Allocates ids for the rows that have none.
 async fn ids(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
     added: &Added,
@@ -416,7 +425,7 @@ async fn ids(
     let Some(at) = staging.target.columns.iter().position(|c| c == name) else {
         return Ok(None);
     };
-    let zero_is_value = s.client.settings.zero_is_value;
+    let zero_is_value = session.client.settings.zero_is_value;
     if zero_is_value && added.has_default_id {
         let column = name.to_string();
         let table = staging.table.name.to_string();
@@ -439,11 +448,16 @@ async fn ids(
         let max = number(2);
         has_explicit = rows > missing;
         if max > 0 {
-            s.worker.shared.ids.observe(staging.table.id, max).await?;
+            session
+                .worker
+                .shared
+                .ids
+                .observe(staging.table.id, max)
+                .await?;
         }
         let allocated = match missing {
             0 => no_ids(),
-            n => auto_increment::allocate_ids(s, &staging.table, n).await?,
+            n => auto_increment::allocate_ids(session, &staging.table, n).await?,
         };
         generated = Some(allocated);
     }

@@ -52,21 +52,21 @@ const INEXACT: NoResult =
 const NEEDS_GATHER: NoResult = NoResult::Declined("the query needs temporary tables");
 
 impl Execute for InsertSelectRoute {
-    async fn execute(&self, s: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        let next = s.branches.next.clone();
-        let writing = async |s: &mut Session| match write(s, self, run, tree).await {
+    async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
+        let next = session.branches.next.clone();
+        let writing = async |session: &mut Session| match write(session, self, run, tree).await {
             Err(NoResult::Failed(error)) => Err(error),
             written => Ok(written),
         };
-        let response = run_atomically(s, SAVEPOINT, writing).await?;
+        let response = run_atomically(session, SAVEPOINT, writing).await?;
         // SET TRANSACTION must apply to the next attempt too.
-        let response = response.inspect_err(|_| s.branches.next = next)?;
-        respond(s, &self.stage, response, run).await
+        let response = response.inspect_err(|_| session.branches.next = next)?;
+        respond(session, &self.stage, response, run).await
     }
 }
 
 async fn write(
-    s: &mut Session,
+    session: &mut Session,
     route: &InsertSelectRoute,
     run: Run<'_>,
     tree: Tree<'_>,
@@ -75,57 +75,72 @@ async fn write(
     let StagedEffect::Added(added) = &stage.staged.effect else {
         return Err(NEEDS_GATHER);
     };
-    let strings = s.client.settings.strings;
-    if !strings.preserves_text(run.text) || run.bound.is_some() && !s.client.settings.is_utf8() {
+    let strings = session.client.settings.strings;
+    if !strings.preserves_text(run.text)
+        || run.bound.is_some() && !session.client.settings.is_utf8()
+    {
         return Err(INEXACT);
     }
-    check_read_only(s, stage).await?;
-    let mut gather = GatherConn::open(s, stage.gather.gather_shard, run.plan.flags).await?;
-    let staging = create_staging(s, &mut gather, stage, run).await?;
+    check_read_only(session, stage).await?;
+    let mut gather = GatherConn::open(session, stage.gather.gather_shard, run.plan.flags).await?;
+    let staging = create_staging(session, &mut gather, stage, run).await?;
     let mut stream = None;
     let mut response = WriteResponse::default();
     let mut has_written = false;
     let is_pending = |stream: &InputStream| stream.rows.end().is_none();
     let batches = async {
         loop {
-            let mut batch = load(s, &mut gather, route, &staging, &mut stream, run, &tree).await?;
-            key_moves::check(s)?;
-            gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+            let mut batch = load(
+                session,
+                &mut gather,
+                route,
+                &staging,
+                &mut stream,
+                run,
+                &tree,
+            )
+            .await?;
+            key_moves::check(session)?;
+            gather
+                .conn()?
+                .plan_session(&copy_settings(&session.worker), None);
             has_written = true;
-            insert::write(s, &mut gather, &staging, added, run, &mut batch).await?;
+            insert::write(session, &mut gather, &staging, added, run, &mut batch).await?;
             response.append(batch);
             if !stream.as_ref().is_some_and(is_pending) {
                 return Ok::<_, NoResult>(());
             }
-            gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+            gather
+                .conn()?
+                .plan_session(&copy_settings(&session.worker), None);
             gather.conn()?.run(&staging.clear()).await?;
         }
     };
     let Err(mut why) = batches.await else {
-        return Ok(finish_returning(s, gather, stage, &[staging], run, response).await?);
+        return Ok(finish_returning(session, gather, stage, &[staging], run, response).await?);
     };
-    if stream.as_ref().is_some_and(is_pending) && is_deadlock_victim(s, &why).await {
+    if stream.as_ref().is_some_and(is_pending) && is_deadlock_victim(session, &why).await {
         // The rest of the query may wait for the session that needs this one's locks.
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
     }
     if let Some(mut stream) = stream.filter(is_pending)
-        && s.branches.in_transaction()
-        && let Err(error) = stream.read(s, None).await
-        && (matches!(why, NoResult::Declined(_)) || !s.branches.in_transaction())
+        && session.branches.in_transaction()
+        && let Err(error) = stream.read(session, None).await
+        && (matches!(why, NoResult::Declined(_)) || !session.branches.in_transaction())
     {
         why = input_error(error);
     }
     if !has_written {
-        gather.close(&s.worker).await;
+        gather.close(&session.worker).await;
     } else if !matches!(why, NoResult::Failed(_)) {
-        control::rollback_to_savepoint(s, BEFORE_BATCHES).await?;
+        control::rollback_to_savepoint(session, BEFORE_BATCHES).await?;
     }
     Err(why)
 }
 
-async fn is_deadlock_victim(s: &mut Session, why: &NoResult) -> bool {
-    lock_waits::was_victim(s.branches.watch.take()).await
+async fn is_deadlock_victim(session: &mut Session, why: &NoResult) -> bool {
+    lock_waits::was_victim(session.branches.watch.take()).await
         || matches!(why, NoResult::Failed(ExecError::Server(err)) if err.code == DEADLOCK)
 }
 
@@ -148,13 +163,13 @@ fn can_write_while_reading(source: ShardId, staging: &StagingTable, run: Run<'_>
 
 /// Creates the staging table, and has a server check the whole statement by running it on empty tables.
 async fn create_staging(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     stage: &StageRoute,
     run: Run<'_>,
 ) -> Result<StagingTable, NoResult> {
-    let writes = reads_as_writer(s, &stage.gather, &stage.staged);
-    let targets = run_steps(s, gather.thread(), async |mut sources| {
+    let writes = reads_as_writer(session, &stage.gather, &stage.staged);
+    let targets = run_steps(session, gather.thread(), async |mut sources| {
         if writes {
             sources = sources.writing();
             sources.acquire(&stage.properties().read_shards()).await?;
@@ -162,14 +177,16 @@ async fn create_staging(
         create_tables(&mut sources, gather, &stage.gather, Some(&stage.staged)).await
     });
     let targets = targets.await?;
-    let mut staging = prepare_targets(s, gather, stage, targets)
+    let mut staging = prepare_targets(session, gather, stage, targets)
         .await?
         .pop()
         .ok_or(NEEDS_GATHER)?;
-    match run_statement(s, gather, run).await {
+    match run_statement(session, gather, run).await {
         // An aggregate yields one row, which must not be written.
         Ok((ok, _)) if ok.warnings == 0 && ok.affected_rows > 0 => {
-            gather.conn()?.plan_session(&copy_settings(&s.worker), None);
+            gather
+                .conn()?
+                .plan_session(&copy_settings(&session.worker), None);
             staging.copied = gather
                 .conn()?
                 .run(&staging.last_row())
@@ -187,7 +204,7 @@ async fn create_staging(
 
 /// Stages all rows, or the next batch of a `stream`. Returns the response that a server would have given.
 async fn load(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &InsertSelectRoute,
     staging: &StagingTable,
@@ -196,11 +213,11 @@ async fn load(
     tree: &Tree<'_>,
 ) -> Result<WriteResponse, NoResult> {
     let conn = gather.conn()?;
-    conn.plan_session(&client_settings(&s.worker, &s.client), None);
-    if let Some(time) = common_time(s) {
+    conn.plan_session(&client_settings(&session.worker, &session.client), None);
+    if let Some(time) = common_time(session) {
         conn.plan_clock(&time);
     }
-    let zone = run.route_context(s).args.context.zone;
+    let zone = run.route_context(session).args.context.zone;
     let accepts = |values: &[ResultColumn]| {
         let mut pairs = values.iter().zip(&route.columns);
         values.len() == route.columns.len()
@@ -211,21 +228,21 @@ async fn load(
         rows: 0.into(),
     };
     let names = Vec::from_iter(route.columns.iter().map(|column| column.name.clone()));
-    let steps = s.client.statement.steps.clone();
+    let steps = session.client.statement.steps.clone();
     let mut sink = TableSink::new(vec![conn], &staging.table.name, &names, &steps);
     sink.conversion = Some(&conversion);
     let mut read = match stream {
-        None => read_input(s, route, staging, stream, run.with_sink(&sink), tree).await,
+        None => read_input(session, route, staging, stream, run.with_sink(&sink), tree).await,
         Some(_) => Ok(Outcome::default()),
     };
     if let Some(stream) = stream {
-        read = stream.read(s, Some(&sink)).await.map_err(input_error);
+        read = stream.read(session, Some(&sink)).await.map_err(input_error);
         if read.is_ok() && !accepts(stream.rows.columns()) {
             read = Err(INEXACT);
         }
     }
     let stored: Result<(), ExecError> = sink.finish(Ok(())).await;
-    if !s.branches.in_transaction() && !matches!(read, Err(NoResult::Failed(_))) {
+    if !session.branches.in_transaction() && !matches!(read, Err(NoResult::Failed(_))) {
         // Another shard has rolled the transaction back, so the statement must not be tried again.
         return Err(TransactionError::Deadlock.into());
     }
@@ -246,7 +263,7 @@ async fn load(
 
 /// Runs the query or opens it as a `stream`, unless it needs temporary tables.
 async fn read_input(
-    s: &mut Session,
+    session: &mut Session,
     route: &InsertSelectRoute,
     staging: &StagingTable,
     stream: &mut Option<InputStream>,
@@ -254,20 +271,20 @@ async fn read_input(
     tree: &Tree<'_>,
 ) -> Attempt {
     let mut variables = vec![("sql_select_limit".into(), "DEFAULT".into())];
-    if !s.client.settings.sends_utf8() {
+    if !session.client.settings.sends_utf8() {
         variables.push(("character_set_results".into(), "utf8mb4".into()));
     }
-    if let Some(time) = common_time(s).filter(|_| run.plan.flags.clock) {
+    if let Some(time) = common_time(session).filter(|_| run.plan.flags.clock) {
         variables.push(("timestamp".into(), time));
     }
     let can_stream = |shard| can_write_while_reading(shard, staging, run);
-    let execute = async |s: &mut Session, plan: &QueryPlan, run: Run<'_>| {
-        let operator = plan.route_without_rows(&run.route_context(s))?;
+    let execute = async |session: &mut Session, plan: &QueryPlan, run: Run<'_>| {
+        let operator = plan.route_without_rows(&run.route_context(session))?;
         if let Operator::One(shard) = operator
-            && s.client.statement.temporary_shard.is_none()
+            && session.client.statement.temporary_shard.is_none()
             && can_stream(shard)
         {
-            *stream = Some(InputStream::open(s, shard, run).await?);
+            *stream = Some(InputStream::open(session, shard, run).await?);
             return Ok(Outcome::default());
         }
         if !matches!(operator, Operator::One(_) | Operator::Any)
@@ -280,16 +297,17 @@ async fn read_input(
             gathered: None,
             ..*tree
         };
-        Ok((tree.run_operator)(s, &operator, run, child)
+        Ok((tree.run_operator)(session, &operator, run, child)
             .await?
             .into_result()?)
     };
     let sql = (&route.input.text[..], &route.input.params[..]);
-    let reading = async |s: &mut Session| {
-        let attempt = internal_query::run_in_format(s, sql, RowFormat::Binary, run, execute).await;
+    let reading = async |session: &mut Session| {
+        let attempt =
+            internal_query::run_in_format(session, sql, RowFormat::Binary, run, execute).await;
         attempt.ok_or(NEEDS_GATHER)?
     };
-    match run_with_variables(s, &variables.into(), reading).await {
+    match run_with_variables(session, &variables.into(), reading).await {
         Err(NoResult::Failed(error)) => Err(input_error(error)),
         attempt => attempt,
     }

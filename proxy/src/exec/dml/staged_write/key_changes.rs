@@ -12,7 +12,7 @@ use shard::conn::TextRow;
 /// Updates the entries for an UPDATE or DELETE whose rows have been written. Unless `is_whole`, some of the
 /// deleted rows may still exist, and their entries stay.
 pub(super) async fn apply(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
     staged: &StagedWrite,
@@ -27,28 +27,28 @@ pub(super) async fn apply(
     };
     let mut after = 0;
     let mut has_new_values = false;
-    while let Some((old, new)) = next_changes(s, gather, staging, cx, &mut after).await? {
-        release(s, cx, &old, &new).await?;
+    while let Some((old, new)) = next_changes(session, gather, staging, cx, &mut after).await? {
+        release(session, cx, &old, &new).await?;
         has_new_values |= !new.is_empty();
     }
     after = 0;
     while has_new_values
-        && let Some((old, new)) = next_changes(s, gather, staging, cx, &mut after).await?
+        && let Some((old, new)) = next_changes(session, gather, staging, cx, &mut after).await?
     {
-        claim(s, cx, &old, &new).await?;
+        claim(session, cx, &old, &new).await?;
     }
     let mut added = NewRows::of(staging, no_ids(), false);
     while staged.upsert.is_some()
-        && let Some((_, rows)) = added.next(s, gather, cx).await?
+        && let Some((_, rows)) = added.next(session, gather, cx).await?
     {
-        claim(s, cx, &[], &rows).await?;
+        claim(session, cx, &[], &rows).await?;
     }
     Ok(())
 }
 
 /// Reads the old and new keys of the next changed rows after row number `after`, and advances it.
 async fn next_changes(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
     cx: KeyContext<'_>,
@@ -67,7 +67,10 @@ async fn next_changes(
     if old.is_empty() {
         return Ok(None);
     }
-    Ok(Some((cx.locate(s, &old).await?, cx.locate(s, &new).await?)))
+    Ok(Some((
+        cx.locate(session, &old).await?,
+        cx.locate(session, &new).await?,
+    )))
 }
 
 /// Reads the keys of a staging table's new rows in batches.
@@ -93,7 +96,7 @@ impl<'a> NewRows<'a> {
     /// Returns the next rows with their row numbers, or `None` after the last.
     pub(super) async fn next(
         &mut self,
-        s: &Session,
+        session: &Session,
         gather: &mut GatherConn,
         cx: KeyContext<'_>,
     ) -> Result<Option<(Vec<u64>, Vec<KeyedRow>)>, ExecError> {
@@ -123,7 +126,7 @@ impl<'a> NewRows<'a> {
             return Ok(None);
         };
         self.after = *last;
-        let mut rows = cx.locate(s, &rows).await?;
+        let mut rows = cx.locate(session, &rows).await?;
         for (row, is_generated) in rows.iter_mut().zip(generated) {
             row.has_generated_id = is_generated;
         }

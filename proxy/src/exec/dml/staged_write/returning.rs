@@ -21,7 +21,7 @@ pub(super) fn request(staging: &StagingTable, added: &Added, run: Run<'_>) -> Op
 /// Builds the request that returns the rows of a DELETE from a temporary table that holds only the deleted
 /// rows. `ok` is the response to its first run.
 pub(super) fn of_delete(
-    s: &Session,
+    session: &Session,
     same: Request,
     run: Run<'_>,
     ok: &mut OkPacket,
@@ -31,8 +31,8 @@ pub(super) fn of_delete(
         Request::Execute(e) => &e.text,
         Request::Bulk(_) => b"",
     };
-    Ok(match without_condition(text, &s.lex(text)?.tokens) {
-        Some(text) => leased::request_with(s, run, text),
+    Ok(match without_condition(text, &session.lex(text)?.tokens) {
+        Some(text) => leased::request_with(session, run, text),
         None => {
             // The second run raises the same warnings.
             ok.warnings = 0;

@@ -134,7 +134,7 @@ struct Applier<'a, 's> {
 
 /// Applies the changes to the shards. Returns how many of the deleted rows a cascade had already deleted.
 pub(super) async fn write(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     staging: &StagingTable,
     staged: &StagedWrite,
@@ -144,7 +144,7 @@ pub(super) async fn write(
     let has_triggers = triggers.any(|t| t.event.ends_with("DELETE"));
     if has_triggers {
         // Triggers see times in the client's time zone.
-        let settings = client_settings(&s.worker, &s.client);
+        let settings = client_settings(&session.worker, &session.client);
         gather.conn()?.plan_session(&settings, None);
     }
     let options = Options {
@@ -159,7 +159,7 @@ pub(super) async fn write(
         RowStatement::insert(staging, InsertVerb::Insert, Vec::new()),
     ];
     let mut leaves_shard = false;
-    let result = run_steps(s, gather.thread(), async |mut sources| {
+    let result = run_steps(session, gather.thread(), async |mut sources| {
         if has_triggers {
             sources = sources.with_client_settings();
         }
@@ -192,7 +192,7 @@ pub(super) async fn write(
         }
     })
     .await;
-    if leaves_shard && let Some(open) = s.branches.transaction.open_mut() {
+    if leaves_shard && let Some(open) = session.branches.transaction.open_mut() {
         open.moved.add(staging.table.id);
     }
     result

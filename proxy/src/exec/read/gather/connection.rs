@@ -109,29 +109,36 @@ struct TempTable {
 impl GatherConn {
     /// Leases a connection to `shard`, set up for copying, for a statement with these flags.
     pub(in crate::exec) async fn open(
-        s: &Session,
+        session: &Session,
         shard: ShardId,
         flags: StatementFlags,
     ) -> Result<Self, ExecError> {
         if flags.reads_user_variables {
-            s.branches.check_variables(None)?;
+            session.branches.check_variables(None)?;
         }
-        let settings = copy_settings(&s.worker);
-        let pool = s.worker.pool(shard)?;
-        let lease = pool.lease(s.client.class, &settings, s.client.database.on_servers());
+        let settings = copy_settings(&session.worker);
+        let pool = session.worker.pool(shard)?;
+        let lease = pool.lease(
+            session.client.class,
+            &settings,
+            session.client.database.on_servers(),
+        );
         let mut lease = lease.await?;
-        lease.note_calls(&s.client.statement.calls, shard.0);
-        check_binlog_format(lease.conn()?, &s.worker, shard).await?;
-        Ok(Self::on(s, Owner::Statement(lease))?)
+        lease.note_calls(&session.client.statement.calls, shard.0);
+        check_binlog_format(lease.conn()?, &session.worker, shard).await?;
+        Ok(Self::on(session, Owner::Statement(lease))?)
     }
 
     /// Uses the session's own connection, which holds the session's named locks.
-    pub(in crate::exec) fn from_session(s: &Session, branch: Branch) -> Result<Self, ShardError> {
-        Self::on(s, Owner::Session(branch))
+    pub(in crate::exec) fn from_session(
+        session: &Session,
+        branch: Branch,
+    ) -> Result<Self, ShardError> {
+        Self::on(session, Owner::Session(branch))
     }
 
-    fn on(s: &Session, owner: Owner) -> Result<Self, ShardError> {
-        let settings = copy_settings(&s.worker);
+    fn on(session: &Session, owner: Owner) -> Result<Self, ShardError> {
+        let settings = copy_settings(&session.worker);
         let mut gather = Self {
             owner,
             tables: Vec::new(),
@@ -140,7 +147,7 @@ impl GatherConn {
             tie_breakers: None,
             time: None,
         };
-        let database = s.client.database.on_servers();
+        let database = session.client.database.on_servers();
         let conn = gather.conn()?;
         conn.plan_session(&settings, database);
         // A statement prepared on a view would keep reading the view instead of the temporary table.

@@ -14,18 +14,18 @@ use shard::ServerConn;
 
 /// Runs the client's statement on the gather connection and relays its response.
 pub(in crate::exec) async fn run_statement(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> ExecResult {
-    let request = request::build(s, gather, run).await?;
-    run_request(s, gather, (&request, 0), run).await
+    let request = request::build(session, gather, run).await?;
+    run_request(session, gather, (&request, 0), run).await
 }
 
 /// Runs `request` in place of the client's statement and relays its response. `warnings_before` counts the
 /// warnings that the statement has already raised.
 pub(in crate::exec) async fn run_request(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     (request, warnings_before): (&Request, u16),
     run: Run<'_>,
@@ -34,20 +34,21 @@ pub(in crate::exec) async fn run_request(
     flags.session_values = false;
     flags.diagnostics = false;
     let (pool, _) = gather.pool_and_login()?;
-    let conn = gather.conn_for(&s.client)?;
+    let conn = gather.conn_for(&session.client)?;
     if flags.last_insert_id {
-        conn.plan_last_insert_id(s.client.last.insert_id);
+        conn.plan_last_insert_id(session.client.last.insert_id);
     }
-    let queued = s.cancellable(request.queue(conn)).await?;
+    let queued = session.cancellable(request.queue(conn)).await?;
     queued?.map_err(ExecError::Server)?;
     let options = RelayOptions {
         sink: run.sink,
-        status_set: run.more | s.status(),
+        status_set: run.more | session.status(),
         warnings_before,
         ..Default::default()
     };
-    let end = leased::relay_aside(&mut s.io, conn, &s.client.info, options, &pool).await?;
-    let outcome = build_outcome(s, conn, &end, flags, run).await;
+    let end =
+        leased::relay_aside(&mut session.io, conn, &session.client.info, options, &pool).await?;
+    let outcome = build_outcome(session, conn, &end, flags, run).await;
     outcome.map_err(|error| {
         conn.dirty = true;
         if run.sink.is_client() && end.has_columns {
@@ -61,7 +62,7 @@ pub(in crate::exec) async fn run_request(
 
 /// Builds the statement's outcome from the relayed response and from the state of its connection.
 async fn build_outcome(
-    s: &mut Session,
+    session: &mut Session,
     conn: &mut ServerConn,
     end: &RelayEnd,
     flags: StatementFlags,
@@ -86,8 +87,8 @@ async fn build_outcome(
     if flags.writes_user_variables {
         // Some variables may have been assigned before an error.
         user_variables::sync_from(
-            &s.worker,
-            &mut s.client,
+            &session.worker,
+            &mut session.client,
             conn,
             &user_variables::names_in(run),
         )

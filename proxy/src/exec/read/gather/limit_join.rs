@@ -45,18 +45,18 @@ enum PassResult {
 
 /// Copies only the rows that a join with LIMIT needs. Returns `None` if all rows must be copied.
 pub(super) async fn copy(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<Option<Gathered>, ExecError> {
     if route.tables.iter().any(|t| t.skips_locked()) {
-        return copy_skip_locked(s, gather, route, locking, run).await;
+        return copy_skip_locked(session, gather, route, locking, run).await;
     }
     // Under LOCK TABLES, other connections would wait for the session's own locks, and rows need no locks.
-    if locking.locks == LockScope::Nothing || s.branches.locked().next().is_some() {
-        return Ok(match search(s, gather, route, locking, run).await? {
+    if locking.locks == LockScope::Nothing || session.branches.locked().next().is_some() {
+        return Ok(match search(session, gather, route, locking, run).await? {
             (PassResult::Enough(gathered, _), _) => Some(gathered),
             _ => None,
         });
@@ -67,13 +67,13 @@ pub(super) async fn copy(
     };
     let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
     for attempt in 0..PASSES_MAX {
-        let (verdict, mut part) = search(s, gather, route, dry_run, run).await?;
+        let (verdict, mut part) = search(session, gather, route, dry_run, run).await?;
         part.rows = match verdict {
             PassResult::Enough(_, rows) => rows,
             PassResult::NotTried => wanted * GROWTH.pow(attempt),
             PassResult::TooFew(_) | PassResult::Unusable => break,
         };
-        match run_pass(s, gather, route, locking, part, run).await? {
+        match run_pass(session, gather, route, locking, part, run).await? {
             PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
             PassResult::TooFew(_) => {}
             PassResult::Unusable | PassResult::NotTried => break,
@@ -85,7 +85,7 @@ pub(super) async fn copy(
 /// Adds on each pass only as many unlocked leading rows as the result lacks, because other sessions would
 /// skip any extra row.
 async fn copy_skip_locked(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     locking: Locking<'_>,
@@ -97,7 +97,7 @@ async fn copy_skip_locked(
         yields_to: SMALL_TABLE_FACTOR * wanted,
     };
     for _ in 0..SKIP_LOCKED_PASSES_MAX {
-        let found = match run_pass(s, gather, route, locking, part, run).await? {
+        let found = match run_pass(session, gather, route, locking, part, run).await? {
             PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
             PassResult::TooFew(found) => found,
             PassResult::Unusable | PassResult::NotTried => break,
@@ -112,7 +112,7 @@ async fn copy_skip_locked(
 
 /// Runs passes with a growing number of leading rows. Returns the verdict and the size of the last pass.
 async fn search(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     locking: Locking<'_>,
@@ -123,24 +123,35 @@ async fn search(
     let yields_to = SMALL_TABLE_FACTOR * if locking.is_dry_run { wanted } else { rows };
     let mut part = LeadingRows { rows, yields_to };
     for _ in 1..PASSES_MAX {
-        match run_pass(s, gather, route, locking, part, run).await? {
+        match run_pass(session, gather, route, locking, part, run).await? {
             PassResult::TooFew(_) => part.rows *= GROWTH,
             verdict => return Ok((verdict, part)),
         }
         part.yields_to = part.yields_to.max(part.rows);
     }
-    Ok((run_pass(s, gather, route, locking, part, run).await?, part))
+    Ok((
+        run_pass(session, gather, route, locking, part, run).await?,
+        part,
+    ))
 }
 
 async fn run_pass(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     locking: Locking<'_>,
     part: LeadingRows,
     run: Run<'_>,
 ) -> Result<PassResult, ExecError> {
-    let gathered = match pass::run(s, gather, &route.with_leading_rows(part), locking, run).await {
+    let gathered = match pass::run(
+        session,
+        gather,
+        &route.with_leading_rows(part),
+        locking,
+        run,
+    )
+    .await
+    {
         Ok(PassOutcome::Gathered(gathered)) => gathered,
         Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
         Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
@@ -152,7 +163,7 @@ async fn run_pass(
     match &route.leading {
         Some(leading) => {
             check(
-                s,
+                session,
                 gather,
                 (leading, part.rows),
                 (gathered, locking.is_dry_run),
@@ -166,28 +177,29 @@ async fn run_pass(
 
 /// Queries the temporary tables to see whether the result comes from the first `rows` of the leading table.
 async fn check(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     (leading, rows): (&LeadingRoute, u64),
     (gathered, is_dry_run): (Gathered, bool),
     run: Run<'_>,
 ) -> Result<PassResult, ExecError> {
-    let settings = copy_settings(&s.worker);
+    let settings = copy_settings(&session.worker);
     let select = leading.first_keys(rows);
     gather.conn()?.plan_session(&settings, None);
-    let Some(first) = probe::query_rows(s, gather, (select.as_bytes(), &[]), None).await? else {
+    let Some(first) = probe::query_rows(session, gather, (select.as_bytes(), &[]), None).await?
+    else {
         return Ok(PassResult::Unusable);
     };
     let are_all = (first.len() as u64) < rows;
     if are_all && !is_dry_run {
         return Ok(PassResult::Enough(gathered, rows));
     }
-    gather.conn_for(&s.client)?;
+    gather.conn_for(&session.client)?;
     let result = (
         &leading.result_keys.text[..],
         &leading.result_keys.params[..],
     );
-    let result = probe::query_rows(s, gather, result, run.bound).await?;
+    let result = probe::query_rows(session, gather, result, run.bound).await?;
     gather.conn()?.plan_session(&settings, None);
     let Some(result) = result else {
         return Ok(PassResult::Unusable);

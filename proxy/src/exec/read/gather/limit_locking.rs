@@ -13,22 +13,25 @@ use router::{Operator, QueryPlan};
 /// Locks the rows and returns the shard and key of each, or `None` if every shard must lock its own first
 /// rows.
 pub(super) async fn lock(
-    s: &mut Session,
+    session: &mut Session,
     read: &FirstRowsRead,
     run: Run<'_>,
 ) -> Result<Option<Vec<(ShardId, String)>>, ExecError> {
-    let is_readable = s.client.settings.strings.preserves_text(&read.text);
-    if !is_readable || !s.branches.in_transaction() || s.branches.locked().next().is_some() {
+    let is_readable = session.client.settings.strings.preserves_text(&read.text);
+    if !is_readable
+        || !session.branches.in_transaction()
+        || session.branches.locked().next().is_some()
+    {
         return Ok(None);
     }
-    let lock = async |s: &mut Session, f: &QueryPlan, run: Run<'_>| {
-        let Ok(Operator::Merge(route)) = f.route_without_rows(&run.route_context(s)) else {
+    let lock = async |session: &mut Session, f: &QueryPlan, run: Run<'_>| {
+        let Ok(Operator::Merge(route)) = f.route_without_rows(&run.route_context(session)) else {
             return Ok(None);
         };
-        merge::lock_first_rows(s, &route, read.may_tie, run).await
+        merge::lock_first_rows(session, &route, read.may_tie, run).await
     };
     match Box::pin(internal_query::run(
-        s,
+        session,
         (&read.text, &read.params),
         run,
         lock,
@@ -36,7 +39,7 @@ pub(super) async fn lock(
     .await
     {
         Some(Err(error)) if is_expression_error(&error) => {
-            if s.branches.in_transaction() {
+            if session.branches.in_transaction() {
                 // The read that copies the rows hits the same error and handles it.
                 Ok(None)
             } else {

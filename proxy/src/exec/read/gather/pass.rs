@@ -97,11 +97,11 @@ pub(super) async fn run(
 /// Returns true if the source shards of a write must be set up for writing. In mode `compensating`, a shard
 /// that only supplies rows must not become the coordinator.
 pub(in crate::exec) fn reads_as_writer(
-    s: &Session,
+    session: &Session,
     route: &GatherRoute,
     staged: &StagedWrite,
 ) -> bool {
-    s.branches.mode(&s.worker, &s.client) != TransactionMode::Compensating
+    session.branches.mode(&session.worker, &session.client) != TransactionMode::Compensating
         || staged
             .targets
             .iter()

@@ -10,54 +10,63 @@ use router::bind::gather::GatherRoute;
 
 /// True if the rows can be read on other connections. Those would not see a transaction's changes, would wait
 /// for its locks, and share no snapshot.
-fn is_possible(s: &Session) -> bool {
-    s.client.settings.autocommit
-        && !s.client.transactions.consistent_read.is_on()
-        && !s.branches.in_transaction()
-        && s.branches.locked().next().is_none()
+fn is_possible(session: &Session) -> bool {
+    session.client.settings.autocommit
+        && !session.client.transactions.consistent_read.is_on()
+        && !session.branches.in_transaction()
+        && session.branches.locked().next().is_none()
 }
 
 /// Runs a read that calls GET_LOCK or another named-lock function.
 pub(super) async fn with_named_locks(
-    s: &mut Session,
+    session: &mut Session,
     route: &GatherRoute,
     statement: Run<'_>,
 ) -> ExecResult {
-    if !is_possible(s) {
+    if !is_possible(session) {
         return Err(ReadError::NamedLock.into());
     }
     let variables = statement.plan.flags.reads_user_variables;
-    let branch = s
-        .branches
-        .acquire_to_read(&s.worker, &s.client, route.gather_shard, variables);
+    let branch = session.branches.acquire_to_read(
+        &session.worker,
+        &session.client,
+        route.gather_shard,
+        variables,
+    );
     branch.await?.pins.named_locks = true;
-    run(s, route, statement).await
+    run(session, route, statement).await
 }
 
 /// Copies the rows to the session's connection on the gather shard and runs the statement there.
-async fn run(s: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
+async fn run(session: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecResult {
     let shard = route.gather_shard;
-    let conn = s.branches.held(shard)?.conn()?;
-    check_binlog_format(conn, &s.worker, shard).await?;
+    let conn = session.branches.held(shard)?.conn()?;
+    check_binlog_format(conn, &session.worker, shard).await?;
     let missing = AvailabilityError::UnexpectedState {
         what: "the pinned connection is missing",
     };
-    let branch = s.branches.take(shard).ok_or(missing)?;
+    let branch = session.branches.take(shard).ok_or(missing)?;
     // Until the connection is returned, the session's state on it counts as lost.
-    let had_lost = std::mem::replace(&mut s.branches.lost_locks, true);
-    let mut gather = GatherConn::from_session(s, branch)?;
+    let had_lost = std::mem::replace(&mut session.branches.lost_locks, true);
+    let mut gather = GatherConn::from_session(session, branch)?;
     // Interrupting the statement in the middle of a response also closes the connection.
-    let pinned = |s: &Session| s.branches.iter().filter(|b| !b.pins.is_empty()).count();
-    let pinned_before = pinned(s);
-    let gathered = row_copy::copy(s, &mut gather, route, None, run).await;
-    let had_lost = had_lost || pinned(s) < pinned_before;
+    let pinned = |session: &Session| {
+        session
+            .branches
+            .iter()
+            .filter(|b| !b.pins.is_empty())
+            .count()
+    };
+    let pinned_before = pinned(session);
+    let gathered = row_copy::copy(session, &mut gather, route, None, run).await;
+    let had_lost = had_lost || pinned(session) < pinned_before;
     let result = match gathered {
-        Ok(_) => run_statement(s, &mut gather, run).await,
+        Ok(_) => run_statement(session, &mut gather, run).await,
         Err(error) => Err(error),
     };
-    if let Some(branch) = gather.into_branch(&s.worker).await {
-        s.branches.put(branch);
-        s.branches.lost_locks = had_lost;
+    if let Some(branch) = gather.into_branch(&session.worker).await {
+        session.branches.put(branch);
+        session.branches.lost_locks = had_lost;
     }
     result.map(|outcome| Outcome {
         shards: route.shards(),

@@ -12,7 +12,7 @@ use shard::ShardError;
 /// Finds a table whose pushed-down LIMIT or DISTINCT dropped rows in favor of one that the temporary table
 /// may reject, because its TIMESTAMP is in a repeated daylight saving hour.
 pub(in crate::exec) async fn find_repeated_hour(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
 ) -> Result<Option<TableName>, ExecError> {
@@ -20,11 +20,13 @@ pub(in crate::exec) async fn find_repeated_hour(
         let Some(select) = copied.ambiguous_timestamp_query() else {
             continue;
         };
-        let settings = copy_settings(&s.worker);
+        let settings = copy_settings(&session.worker);
         let mut in_zone = (*settings).clone();
-        in_zone.restore("time_zone", &s.client.settings.all);
-        gather.conn()?.plan_session(&s.worker.intern(in_zone), None);
-        let found = query_rows(s, gather, (select.as_bytes(), &[]), None).await?;
+        in_zone.restore("time_zone", &session.client.settings.all);
+        gather
+            .conn()?
+            .plan_session(&session.worker.intern(in_zone), None);
+        let found = query_rows(session, gather, (select.as_bytes(), &[]), None).await?;
         gather.conn()?.plan_session(&settings, None);
         if found.is_none_or(|rows| !rows.is_empty()) {
             return Ok(Some(copied.table.name.clone()));
@@ -35,7 +37,7 @@ pub(in crate::exec) async fn find_repeated_hour(
 
 /// Returns the raw rows of a single-column query with LIMIT, or `None` if it raises a warning or fails.
 pub(super) async fn query_rows(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     (select, params): (&[u8], &[u16]),
     bound: Option<&BoundStatement<'_>>,
@@ -44,12 +46,12 @@ pub(super) async fn query_rows(
     let conn = gather.conn()?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
     let query = ShardQuery::new(&[], select).with_params(params, bound);
-    let mut rows = match s.cancellable(query.start(conn)).await? {
+    let mut rows = match session.cancellable(query.start(conn)).await? {
         Err(ShardError::Server { .. }) => return Ok(None),
         rows => rows?,
     };
     match ending
-        .wait(&s.io, &s.client.info, rows.read_all(conn))
+        .wait(&session.io, &session.client.info, rows.read_all(conn))
         .await
     {
         Err(ShardError::Server { .. }) => Ok(None),

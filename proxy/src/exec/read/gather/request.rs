@@ -12,7 +12,7 @@ use sql::Statement;
 
 /// Builds the request for the gather connection, and creates any extra temporary tables that it needs.
 pub(in crate::exec) async fn build(
-    s: &Session,
+    session: &Session,
     gather: &mut GatherConn,
     run: Run<'_>,
 ) -> Result<Request, ExecError> {
@@ -24,10 +24,14 @@ pub(in crate::exec) async fn build(
         .as_ref()
         .and_then(|t| t.add_to(text, tokens));
     let request = match sorted.or_else(|| gather.searches.strip_pushed_down(text, tokens)) {
-        None => leased::request(s, run),
+        None => leased::request(session, run),
         Some(text) => {
-            let tokens = s.lex(&text)?.tokens;
-            leased::request_with(s, run, session_functions::replace(s, &text, &tokens))
+            let tokens = session.lex(&text)?.tokens;
+            leased::request_with(
+                session,
+                run,
+                session_functions::replace(session, &text, &tokens),
+            )
         }
     };
     let text = match &request {
@@ -35,7 +39,7 @@ pub(in crate::exec) async fn build(
         Request::Execute(e) => &e.text,
         Request::Bulk(_) => return Ok(request),
     };
-    let ctx = s.client.plan_context(&s.worker, run.catalog);
+    let ctx = session.client.plan_context(&session.worker, run.catalog);
     let added = match &run.plan.statement {
         Statement::Insert(Some(insert)) => {
             let database = insert.table.database.as_deref().or(ctx.database);
@@ -45,9 +49,12 @@ pub(in crate::exec) async fn build(
     };
     let (_, login) = gather.pool_and_login()?;
     let ending = StatementCanceller::with_client(login, gather.conn()?.thread_id);
-    let rewrite = gather.avoid_reopen(&s.worker, ctx, text, added.as_ref());
-    let Some(text) = ending.wait(&s.io, &s.client.info, rewrite).await? else {
+    let rewrite = gather.avoid_reopen(&session.worker, ctx, text, added.as_ref());
+    let Some(text) = ending
+        .wait(&session.io, &session.client.info, rewrite)
+        .await?
+    else {
         return Ok(request);
     };
-    Ok(leased::request_with(s, run, text))
+    Ok(leased::request_with(session, run, text))
 }

@@ -23,27 +23,32 @@ use wire::reply::ErrPacket;
 /// Runs `create`, a CREATE TEMPORARY TABLE ... SELECT, on empty tables. Returns the text that follows the
 /// table name in SHOW CREATE TABLE, and the quoted list of columns that the query fills.
 pub(crate) async fn table_from_query(
-    s: &mut Session,
+    session: &mut Session,
     catalog: &Catalog,
     name: &TableName,
     query: &[u8],
     create: &str,
 ) -> Result<(String, String), ExecError> {
-    let mode = s.client.settings.mode;
-    let flavor = s.worker.flavor.get();
+    let mode = session.client.settings.mode;
+    let flavor = session.worker.flavor.get();
     let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
-    let plan = gather_for_new_table(s.client.plan_context(&s.worker, catalog), query, &lexed)?;
+    let plan = gather_for_new_table(
+        session.client.plan_context(&session.worker, catalog),
+        query,
+        &lexed,
+    )?;
     let route = plan.without_rows(&RouteContext {
         catalog,
-        args: s
+        args: session
             .client
-            .args(&s.worker.text_keys, query, &lexed.tokens, &[]),
+            .args(&session.worker.text_keys, query, &lexed.tokens, &[]),
         session: SessionFacts::default(),
     })?;
-    let mut gather = GatherConn::open(s, route.gather_shard, StatementFlags::default()).await?;
-    let worker = &s.worker;
-    let client = &s.client;
-    let branches = &mut s.branches;
+    let mut gather =
+        GatherConn::open(session, route.gather_shard, StatementFlags::default()).await?;
+    let worker = &session.worker;
+    let client = &session.client;
+    let branches = &mut session.branches;
     let work = async {
         let mut sources = Sources::new(worker, client, branches);
         view_collation::check(&mut sources, catalog, &route).await?;
@@ -76,21 +81,22 @@ pub(crate) async fn table_from_query(
         let definition = schema::for_mode(schema::show_create::table_body(&create), mode);
         Ok((definition, quote_names(columns.iter().map(|c| &c.name))))
     };
-    let result = cancellable(worker, &s.io, &client.info, work).await?;
-    gather.close(&s.worker).await;
+    let result = cancellable(worker, &session.io, &client.info, work).await?;
+    gather.close(&session.worker).await;
     result
 }
 
 /// Prepares a statement on empty temporary tables and returns its metadata.
 pub(crate) async fn prepare_statement(
-    s: &mut Session,
+    session: &mut Session,
     catalog: &Catalog,
     route: &GatherRoute,
     staged: Option<&StagedWrite>,
     text: &[u8],
 ) -> Result<Prepared, ExecError> {
-    let mut gather = GatherConn::open(s, route.gather_shard, StatementFlags::default()).await?;
-    let prepared = run_steps(s, gather.thread(), async |mut sources| {
+    let mut gather =
+        GatherConn::open(session, route.gather_shard, StatementFlags::default()).await?;
+    let prepared = run_steps(session, gather.thread(), async |mut sources| {
         let Sources { worker, client, .. } = sources;
         let targets = create_tables(&mut sources, &mut gather, route, staged).await?;
         let mut added = None;
@@ -114,7 +120,7 @@ pub(crate) async fn prepare_statement(
         Ok(prepared)
     })
     .await?;
-    gather.close(&s.worker).await;
+    gather.close(&session.worker).await;
     Ok(prepared)
 }
 

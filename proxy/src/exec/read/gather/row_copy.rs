@@ -17,7 +17,7 @@ use std::borrow::Cow;
 
 /// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.
 pub(in crate::exec) async fn copy(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     staged: Option<&StagedWrite>,
@@ -25,13 +25,13 @@ pub(in crate::exec) async fn copy(
 ) -> Result<Gathered, ExecError> {
     let locks = if !(staged.is_some() || run.plan.flags.locking || route.locks_rows()) {
         LockScope::Nothing
-    } else if locks_gaps(s) {
-        LockScope::RowsRead(s.worker.shared.pool.gather_keys_max as u64)
+    } else if locks_gaps(session) {
+        LockScope::RowsRead(session.worker.shared.pool.gather_keys_max as u64)
     } else {
         LockScope::RowsFound
     };
     // A view can lock rows although the statement has no locking clause.
-    s.client.statement.write_set.get_mut().locks_reads |= locks != LockScope::Nothing;
+    session.client.statement.write_set.get_mut().locks_reads |= locks != LockScope::Nothing;
     let locking = Locking {
         locks,
         staged,
@@ -39,35 +39,36 @@ pub(in crate::exec) async fn copy(
     };
     let evaluates_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
     if (evaluates_twice || run.plan.flags.locking) && run.plan.flags.clock {
-        gather.time = cross_shard_write::common_time(s);
+        gather.time = cross_shard_write::common_time(session);
     }
-    let worker = s.worker.clone();
-    let steps = s.client.statement.steps.clone();
-    let passes = Box::pin(passes(s, gather, route, locking, run));
+    let worker = session.worker.clone();
+    let steps = session.client.statement.steps.clone();
+    let passes = Box::pin(passes(session, gather, route, locking, run));
     let gathered = with_gather_timeout(&worker, &steps, passes).await?;
-    key_moves::check(s)?;
+    key_moves::check(session)?;
     Ok(gathered)
 }
 
 async fn passes(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<Gathered, ExecError> {
     let mut route = Cow::Borrowed(route);
-    if s.has_short_sort_length() {
+    if session.has_short_sort_length() {
         route.to_mut().disable_string_limit_pushdown();
     }
     if route.leading.is_some()
-        && let Some(gathered) = Box::pin(limit_join::copy(s, gather, &route, locking, run)).await?
+        && let Some(gathered) =
+            Box::pin(limit_join::copy(session, gather, &route, locking, run)).await?
     {
         return Ok(gathered);
     }
     // Pushdown fails at most once per table.
     for _ in 0..=route.tables.len() {
-        match pass::run(s, gather, &route, locking, run).await? {
+        match pass::run(session, gather, &route, locking, run).await? {
             PassOutcome::Gathered(gathered) => return Ok(gathered),
             PassOutcome::PushdownFailed(table) => route.to_mut().disable_session_pushdown(&table),
             PassOutcome::NotTried => break,

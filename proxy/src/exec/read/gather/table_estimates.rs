@@ -19,17 +19,22 @@ const LIMITED_ROWS: u64 = 100;
 /// Returns an estimate for each table of `route`; `None` if a shard cannot give one in time. Uses separate
 /// connections, so that the session's transaction does not begin.
 pub(crate) async fn of(
-    s: &mut Session,
+    session: &mut Session,
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<Option<Vec<RowEstimate>>, ExecError> {
-    let isolation = isolation_variable(s);
-    let was_idle = s.branches.transaction == Transaction::Idle;
+    let isolation = isolation_variable(session);
+    let was_idle = session.branches.transaction == Transaction::Idle;
     let reads = Reads {
         count: 1,
         are_filtered: true,
     };
-    let sources = Sources::for_reads(&s.worker, &s.client, &mut s.branches, reads);
+    let sources = Sources::for_reads(
+        &session.worker,
+        &session.client,
+        &mut session.branches,
+        reads,
+    );
     let mut sources = sources.outside_transaction(isolation);
     let work = async {
         connect(&mut sources, route).await.then_some(())?;
@@ -40,10 +45,10 @@ pub(crate) async fn of(
         }
         Some(all)
     };
-    let estimates = cancellable(&s.worker, &s.io, &s.client.info, work).await;
+    let estimates = cancellable(&session.worker, &session.io, &session.client.info, work).await;
     drop(sources);
     if was_idle {
-        s.branches.transaction = Transaction::Idle;
+        session.branches.transaction = Transaction::Idle;
     }
     estimates
 }

@@ -29,10 +29,10 @@ pub(super) struct Collector<C> {
 }
 
 impl<C> Collector<C> {
-    pub(super) fn new(s: &Session, format: RowFormat, bytes_max: usize) -> Self {
+    pub(super) fn new(session: &Session, format: RowFormat, bytes_max: usize) -> Self {
         Self {
             format,
-            has_utf8_names: s.client.settings.has_utf8_names(),
+            has_utf8_names: session.client.settings.has_utf8_names(),
             bytes_max,
             bytes: Cell::new(0),
             collected: RefCell::new(Err(INCOMPLETE)),

@@ -21,7 +21,7 @@ type Matches = HashMap<Key, Vec<u32>>;
 
 /// Reads the rows of `input` that have one of `keys`, but no more than `rows_max`.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     inputs: &mut Inputs<'_>,
     input: &JoinInput<FilterText>,
     keys: &[Option<Key>],
@@ -37,7 +37,7 @@ pub(super) async fn run(
         .unwrap_or(0);
     let mut batches =
         Vec::from_iter(keys.chunks((BATCH_BYTES_MAX / longest.max(1)).clamp(1, BATCH_KEYS_MAX)));
-    if keys.len() > s.worker.shared.pool.gather_keys_max {
+    if keys.len() > session.worker.shared.pool.gather_keys_max {
         return Err(TOO_MANY_ROWS);
     }
     // Even without keys, the result needs the definitions of the input's columns.
@@ -47,13 +47,13 @@ pub(super) async fn run(
     for batch in batches {
         let values = input.keys.iter().enumerate().map(|(n, key)| {
             let values = BTreeSet::from_iter(batch.iter().map(|key| key[n].clone()));
-            key_set(s, key.kind, Vec::from_iter(values))
+            key_set(session, key.kind, Vec::from_iter(values))
         });
         let values: Vec<KeySet> = values.collect::<Result<_, _>>()?;
         let first = all.as_ref().map_or(0, InputRows::len);
         let room = rows_max - first as u64;
         let rows: InputRows = inputs
-            .collect(s, input.role.name(), &input.query(&values, room + 1))
+            .collect(session, input.role.name(), &input.query(&values, room + 1))
             .await?;
         let kinds = |rows: &InputRows| Vec::from_iter(rows.columns.iter().map(|c| c.kind));
         let positions = input

@@ -17,8 +17,8 @@ const CONTENDED_MAX: usize = 10_000;
 
 /// Marks a statement as contended: its first rows changed before they were locked, or it was a deadlock
 /// victim.
-pub(super) fn note(s: &Session, run: Run<'_>) {
-    let mut known = s.worker.contended.borrow_mut();
+pub(super) fn note(session: &Session, run: Run<'_>) {
+    let mut known = session.worker.contended.borrow_mut();
     if known.len() >= CONTENDED_MAX {
         known.clear();
     }
@@ -30,19 +30,19 @@ pub(super) fn note(s: &Session, run: Run<'_>) {
 
 /// If the statement was recently contended, locks the first row of the first shard that has one.
 pub(super) async fn queue(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     first: &LockProbe,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
     let statement = (run.plan.digest.id, run.plan.tables.to_vec());
-    let noted = s.worker.contended.borrow().get(&statement).copied();
+    let noted = session.worker.contended.borrow().get(&statement).copied();
     if noted.is_none_or(|at| at.elapsed() >= CONTENDED_FOR) {
         return Ok(());
     }
-    let read = request(s, &first.locking(1), route, run);
+    let read = request(session, &first.locking(1), route, run);
     for n in 0..route.shards.len() {
-        let found = first_cells(s, route, &[(n, read.clone())], run).await?;
+        let found = first_cells(session, route, &[(n, read.clone())], run).await?;
         if !found.concat().is_empty() {
             break;
         }

@@ -9,11 +9,14 @@ use std::time::Duration;
 const DRAIN_WAIT: Duration = Duration::from_millis(50);
 
 /// Ends all pending results. Connections that belong to a transaction stay open.
-pub(super) async fn drain_all(s: &mut Session, streams: &mut Streams) -> Result<(), ExecError> {
+pub(super) async fn drain_all(
+    session: &mut Session,
+    streams: &mut Streams,
+) -> Result<(), ExecError> {
     for n in 0..streams.len() {
         let (shard, stream) = streams.get(n);
         let is_over = stream.end().is_some();
-        let Some(branch) = s.branches.get(shard).filter(|_| !is_over) else {
+        let Some(branch) = session.branches.get(shard).filter(|_| !is_over) else {
             continue;
         };
         let keep = branch.open || !branch.pins.is_empty();
@@ -22,7 +25,7 @@ pub(super) async fn drain_all(s: &mut Session, streams: &mut Streams) -> Result<
         };
         let thread_id = conn.thread_id;
         let login = branch.lease.login();
-        let drain = streams.drain(n, &mut s.branches);
+        let drain = streams.drain(n, &mut session.branches);
         if let Ok(Ok(())) = tokio::time::timeout(DRAIN_WAIT, drain).await {
             continue;
         }
@@ -31,18 +34,18 @@ pub(super) async fn drain_all(s: &mut Session, streams: &mut Streams) -> Result<
             if let Err(error) = shard::kill_query(&login, thread_id).await {
                 tracing::debug!(%error, "KILL QUERY did not reach the shard");
             }
-            drained = streams.drain(n, &mut s.branches).await.is_ok();
+            drained = streams.drain(n, &mut session.branches).await.is_ok();
         } else {
             spawn_kill(login, thread_id);
         }
         if drained {
             continue;
         }
-        let branch = s.branches.held(shard)?;
+        let branch = session.branches.held(shard)?;
         let lost = branch.conn().map(|conn| conn.lost());
         branch.lease.discard();
         if keep && let Ok(lost) = lost {
-            return Err(s.branches.abort(lost).await);
+            return Err(session.branches.abort(lost).await);
         }
     }
     Ok(())

@@ -60,7 +60,7 @@ impl Gaps {
     /// Locks the gaps. Returns false if the `locked` rows are not the first rows.
     pub(super) async fn lock(
         &self,
-        s: &mut Session,
+        session: &mut Session,
         route: &MergeRoute,
         locked: &MergedRows,
         run: Run<'_>,
@@ -68,7 +68,7 @@ impl Gaps {
         if locked.keys != self.seen.keys || locked.streams != self.seen.streams {
             return Ok(false);
         }
-        let found = first_cells(s, route, &self.reads, run).await?;
+        let found = first_cells(session, route, &self.reads, run).await?;
         let found = found.iter().map(|rows| rows.len() as u64);
         Ok(found.eq(self.expected.iter().copied()))
     }

@@ -45,13 +45,13 @@ pub(super) enum Proof {
 impl LockPlan {
     /// Creates a plan in which shard `n` locks its first `rows[n]` rows.
     pub(super) fn of_first(
-        s: &Session,
+        session: &Session,
         route: &MergeRoute,
         first: &LockProbe,
         rows: &[u64],
         run: Run<'_>,
     ) -> Self {
-        let request_for = |rows: &u64| request(s, &first.locking(*rows), route, run);
+        let request_for = |rows: &u64| request(session, &first.locking(*rows), route, run);
         Self {
             requests: rows.iter().map(request_for).collect(),
             limits: Vec::new(),
@@ -63,29 +63,29 @@ impl LockPlan {
 /// Probes for the first rows and returns the plans to try before every shard locks LIMIT rows, fewest locks
 /// first.
 pub(super) async fn lock_plans(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     first: &LockProbe,
     run: Run<'_>,
 ) -> Result<Vec<LockPlan>, ExecError> {
-    if keeps_locks(s) {
-        contention::queue(s, route, first, run).await?;
+    if keeps_locks(session) {
+        contention::queue(session, route, first, run).await?;
     }
-    let locks_gaps = locks_gaps(s);
-    let table = first.table.as_deref().filter(|_| keeps_locks(s));
+    let locks_gaps = locks_gaps(session);
+    let table = first.table.as_deref().filter(|_| keeps_locks(session));
     // The session's own changes count. Without gap locks, it must wait for rows that others are deleting.
     let taken = match (locks_gaps, table) {
         (true, Some(table)) => {
-            unlocked_probe::with_literals(s, route, table, first.rows, run).await?
+            unlocked_probe::with_literals(session, route, table, first.rows, run).await?
         }
-        (true, None) => probe(s, route, &first.probe_sql(), UNCOMMITTED, run).await?,
-        (false, _) => probe(s, route, &first.probe_sql(), COMMITTED, run).await?,
+        (true, None) => probe(session, route, &first.probe_sql(), UNCOMMITTED, run).await?,
+        (false, _) => probe(session, route, &first.probe_sql(), COMMITTED, run).await?,
     };
     // With fewer than LIMIT rows, all of them are in the result.
     let Some(taken) = taken.filter(|t| t.keys.len() as u64 == first.rows) else {
         return Ok(Vec::new());
     };
-    let of = |rows: &[u64]| LockPlan::of_first(s, route, first, rows, run);
+    let of = |rows: &[u64]| LockPlan::of_first(session, route, first, rows, run);
     if !locks_gaps {
         let proof = Proof::Probes(first.probe_sql());
         return Ok(vec![LockPlan {
@@ -119,7 +119,7 @@ pub(super) async fn lock_plans(
 
 /// True if no shard has a row that sorts before the `locked` rows.
 pub(super) async fn is_proven(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     plan: &LockPlan,
     locked: &MergedRows,
@@ -127,10 +127,10 @@ pub(super) async fn is_proven(
 ) -> Result<bool, ExecError> {
     match &plan.proof {
         Proof::Limits => Ok(true),
-        Proof::Gaps(gaps) => gaps.lock(s, route, locked, run).await,
+        Proof::Gaps(gaps) => gaps.lock(session, route, locked, run).await,
         Proof::Probes(text) => {
             for level in [UNCOMMITTED, COMMITTED] {
-                let seen = probe(s, route, text, level, run).await?;
+                let seen = probe(session, route, text, level, run).await?;
                 if seen.is_none_or(|seen| seen.keys != locked.keys) {
                     return Ok(false);
                 }
@@ -142,12 +142,12 @@ pub(super) async fn is_proven(
 
 /// True if a row beyond the limit may tie with the last result row.
 pub(super) async fn ends_in_tie(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     first: &LockProbe,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let seen = probe(s, route, &first.probe_sql(), UNCOMMITTED, run).await?;
+    let seen = probe(session, route, &first.probe_sql(), UNCOMMITTED, run).await?;
     Ok(seen.is_none_or(|seen| {
         seen.next
             .iter()
@@ -157,6 +157,6 @@ pub(super) async fn ends_in_tie(
 }
 
 /// True if locks outlive the statement sent to a shard.
-pub(super) fn keeps_locks(s: &Session) -> bool {
-    s.branches.in_transaction() || !s.client.settings.autocommit
+pub(super) fn keeps_locks(session: &Session) -> bool {
+    session.branches.in_transaction() || !session.client.settings.autocommit
 }

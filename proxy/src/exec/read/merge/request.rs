@@ -9,13 +9,13 @@ use router::bind::merge::MergeRoute;
 use shard::prepared::ONCE;
 
 /// Builds a request for `text` with the route's parameters.
-pub(super) fn request(s: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
-    request_with(s, text, route.params.iter().copied(), run)
+pub(super) fn request(session: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
+    request_with(session, text, route.params.iter().copied(), run)
 }
 
 /// Builds a request for `text` with the client statement's parameters at the indexes `params`.
 pub(super) fn request_with(
-    s: &Session,
+    session: &Session,
     text: &[u8],
     params: impl Iterator<Item = u16>,
     run: Run<'_>,
@@ -26,7 +26,7 @@ pub(super) fn request_with(
     // The text of a one-off statement has values that would fill the cache.
     let key = match bound.key {
         ONCE => ONCE,
-        _ => statement_key(s, text, s.client.database.on_servers()),
+        _ => statement_key(session, text, session.client.database.on_servers()),
     };
     let params: Vec<Param> = params.map(Param::Client).collect();
     bound.request_of(text.into(), key, &params)

@@ -22,29 +22,35 @@ const CELL_BYTES_MAX: usize = 8 << 10;
 /// Sends each request to the shard at its index in the route. The order is ascending, so that two sessions
 /// never wait for each other's connections.
 pub(super) async fn send(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     requests: impl Iterator<Item = (usize, &Request)>,
     run: Run<'_>,
 ) -> Result<Streams, ExecError> {
     let flags = run.plan.flags;
-    let time = cross_shard_write::common_time(s).filter(|_| flags.clock);
+    let time = cross_shard_write::common_time(session).filter(|_| flags.clock);
     let mut streams = Streams::default();
     let requests = Vec::from_iter(requests.map(|(n, request)| (route.shards[n], request.clone())));
     if requests.iter().any(|(_, request)| request.is_prepared()) {
-        Box::pin(leased::prepare_all(s, &route.shards, &requests, flags)).await?;
+        Box::pin(leased::prepare_all(
+            session,
+            &route.shards,
+            &requests,
+            flags,
+        ))
+        .await?;
     }
     for (shard, request) in requests {
-        let queued = leased::send(s, shard, &request, (flags, time.as_deref())).await?;
+        let queued = leased::send(session, shard, &request, (flags, time.as_deref())).await?;
         if let Err(err) = queued {
             // The earlier shards accepted the statement and are sending results.
-            drain_all(s, &mut streams).await?;
-            s.check_after_error(&route.shards).await;
+            drain_all(session, &mut streams).await?;
+            session.check_after_error(&route.shards).await;
             return Err(ExecError::Server(err));
         }
-        let conn = s.branches.held(shard)?.conn()?;
+        let conn = session.branches.held(shard)?.conn()?;
         if let Err(e) = conn.flush().await {
-            return Err(s.branches.abort(e).await);
+            return Err(session.branches.abort(e).await);
         }
         streams.add(shard, RowStream::new(conn, ROW_BYTES_MAX));
     }
@@ -53,31 +59,31 @@ pub(super) async fn send(
 
 /// Returns the column definitions of the client's statement, if those of a fold's query may differ.
 pub(super) async fn describe(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     run: Run<'_>,
 ) -> Result<Option<Vec<ResultColumn>>, ExecError> {
     let Some(text) = route.fold.as_ref().and_then(|f| f.metadata_sql.as_ref()) else {
         return Ok(None);
     };
-    let count = run.route_context(s).args.params.len();
-    let request = request_with(s, text, (0..count).map(|n| n as u16), run);
-    let streams = read(s, route, &[(0, request)], run, &mut |_, _| Ok(())).await?;
+    let count = run.route_context(session).args.params.len();
+    let request = request_with(session, text, (0..count).map(|n| n as u16), run);
+    let streams = read(session, route, &[(0, request)], run, &mut |_, _| Ok(())).await?;
     Ok(Some(streams.get(0).1.columns().to_vec()))
 }
 
 /// Reads the streams to their ends, and returns the sum of the shards' FOUND_ROWS().
 pub(super) async fn found_rows(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     streams: &mut Streams,
 ) -> Result<u64, ExecError> {
     let reading = async {
-        while streams.next_of_any(&mut s.branches).await?.is_some() {}
+        while streams.next_of_any(&mut session.branches).await?.is_some() {}
         Ok::<_, ExecError>(())
     };
-    cancellable(&s.worker, &s.io, &s.client.info, reading).await??;
-    let counting = s.branches.run_on_each(&route.shards, async |conn| {
+    cancellable(&session.worker, &session.io, &session.client.info, reading).await??;
+    let counting = session.branches.run_on_each(&route.shards, async |conn| {
         let found = conn.found_rows().await?;
         found.ok_or_else(|| conn.broken("FOUND_ROWS() did not return a number"))
     });
@@ -87,7 +93,7 @@ pub(super) async fn found_rows(
 
 /// Runs internal locking reads with LIMIT and returns the first column of each result.
 pub(super) async fn first_cells(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     reads: &[(usize, Request)],
     run: Run<'_>,
@@ -99,42 +105,42 @@ pub(super) async fn first_cells(
         found[n].push(cell.unwrap_or_default().to_vec());
         Ok(())
     };
-    read(s, route, reads, run, &mut keep).await?;
+    read(session, route, reads, run, &mut keep).await?;
     Ok(found)
 }
 
 /// Runs internal reads, and calls `on_row` with the index and the stream of each row's read.
 async fn read(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     reads: &[(usize, Request)],
     run: Run<'_>,
     on_row: &mut dyn FnMut(usize, &RowStream) -> Result<(), Malformed>,
 ) -> Result<Streams, ExecError> {
-    leased::acquire_all(s, &route.shards, run.plan.flags).await?;
-    let mut streams = send(s, route, reads.iter().map(|(n, r)| (*n, r)), run).await?;
-    let watch = s.watch_lock_waits();
+    leased::acquire_all(session, &route.shards, run.plan.flags).await?;
+    let mut streams = send(session, route, reads.iter().map(|(n, r)| (*n, r)), run).await?;
+    let watch = session.watch_lock_waits();
     let reading = async {
-        while let Some(n) = streams.next_of_any(&mut s.branches).await? {
+        while let Some(n) = streams.next_of_any(&mut session.branches).await? {
             let (shard, stream) = streams.get(n);
             if let Err(e) = on_row(n, stream) {
-                return Err(s.branches.server_conn(shard)?.broken(e).into());
+                return Err(session.branches.server_conn(shard)?.broken(e).into());
             }
         }
         Ok::<_, ExecError>(())
     };
-    let found = cancellable(&s.worker, &s.io, &s.client.info, reading).await;
-    let stopped = drain_all(s, &mut streams).await;
+    let found = cancellable(&session.worker, &session.io, &session.client.info, reading).await;
+    let stopped = drain_all(session, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     match found.and_then(|found| found) {
         Ok(()) => stopped.map(|()| streams),
-        Err(error) => Err(client_error(s, route, error, stopped, is_victim).await),
+        Err(error) => Err(client_error(session, route, error, stopped, is_victim).await),
     }
 }
 
 /// Returns the client's error for reads that failed. `stopped` is the result of draining them.
 pub(super) async fn client_error(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     error: ExecError,
     stopped: Result<(), ExecError>,
@@ -142,13 +148,13 @@ pub(super) async fn client_error(
 ) -> ExecError {
     if is_victim {
         // The server only interrupted the statement, so the transaction must be rolled back on all shards.
-        s.branches.rollback_all().await;
+        session.branches.rollback_all().await;
         return TransactionError::Deadlock.into();
     }
     // A lost connection also lost the transaction, which the client must be told.
     if let Err(lost) = stopped {
         return lost;
     }
-    s.check_after_error(&route.shards).await;
+    session.check_after_error(&route.shards).await;
     error
 }

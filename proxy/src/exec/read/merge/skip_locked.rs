@@ -14,17 +14,18 @@ const SAVEPOINT: &str = "__shardwright_skip_locked";
 
 /// Sets the savepoints for a LIMIT with SKIP LOCKED whose locks outlive it. Returns true if it set them.
 pub(super) fn prepare(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     flags: StatementFlags,
 ) -> Result<bool, ExecError> {
     let takes_some = flags.skips_locked && route.limit.rows.is_some() && route.groups.is_none();
-    let is_open = |shard: &ShardId| s.branches.iter().any(|b| b.shard == *shard && b.open);
+    let is_open = |shard: &ShardId| session.branches.iter().any(|b| b.shard == *shard && b.open);
     if !takes_some || !flags.changes_nothing || !route.shards.iter().all(is_open) {
         return Ok(false);
     }
     for shard in &route.shards {
-        s.branches
+        session
+            .branches
             .held(*shard)?
             .conn()?
             .plan_transaction_savepoint(SAVEPOINT);
@@ -34,14 +35,14 @@ pub(super) fn prepare(
 
 /// Releases the row locks on the shards whose count of result rows is zero.
 pub(super) async fn release(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     counts: &[u64],
 ) -> Result<(), ExecError> {
     for (shard, _) in route.shards.iter().zip(counts).filter(|(_, n)| **n == 0) {
-        let conn = s.branches.held(*shard)?.conn()?;
+        let conn = session.branches.held(*shard)?.conn()?;
         if let Err(e) = conn.rollback_to(SAVEPOINT).await {
-            return Err(s.branches.abort(e).await);
+            return Err(session.branches.abort(e).await);
         }
     }
     Ok(())

@@ -24,14 +24,14 @@ const CANDIDATES_MAX: u64 = 50_000;
 /// Locks the result's rows and returns the plan that reads them, or `None` if every shard must lock LIMIT
 /// rows.
 pub(super) async fn lock_plan(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     first: &LockProbe,
     run: Run<'_>,
 ) -> Result<Option<LockPlan>, ExecError> {
     let Some(table) = first.table.as_deref() else {
         return if route.keys.is_empty() {
-            shard_by_shard(s, route, first, run).await.map(Some)
+            shard_by_shard(session, route, first, run).await.map(Some)
         } else {
             Ok(None)
         };
@@ -47,7 +47,7 @@ pub(super) async fn lock_plan(
     let mut tried = HashSet::new();
     loop {
         // Read uncommitted: the session's own rows are free for it, and rows changed by others are not.
-        let seen = unlocked_probe::with_literals(s, route, table, rows, run).await?;
+        let seen = unlocked_probe::with_literals(session, route, table, rows, run).await?;
         let Some(seen) = seen.filter(|seen| seen.literals.iter().all(Option::is_some)) else {
             return Ok(None);
         };
@@ -57,7 +57,7 @@ pub(super) async fn lock_plan(
             .into_iter()
             .zip(seen.literals.into_iter().flatten());
         let new = Vec::from_iter(all.filter(|row| tried.insert(row.clone())));
-        claims.try_in_order(s, &new, run).await?;
+        claims.try_in_order(session, &new, run).await?;
         if claims.missing == 0 || is_all {
             break;
         }
@@ -76,7 +76,7 @@ pub(super) async fn lock_plan(
 
 /// Without ORDER BY any rows qualify, so asks one shard after another for the rows still missing.
 async fn shard_by_shard(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     first: &LockProbe,
     run: Run<'_>,
@@ -85,12 +85,15 @@ async fn shard_by_shard(
     let mut missing = first.rows;
     for (n, count) in counts.iter_mut().enumerate() {
         if missing > 0 {
-            let read = (n, request(s, &first.locking(missing), route, run));
-            *count = first_cells(s, route, &[read], run).await?.concat().len() as u64;
+            let read = (n, request(session, &first.locking(missing), route, run));
+            *count = first_cells(session, route, &[read], run)
+                .await?
+                .concat()
+                .len() as u64;
             missing = missing.saturating_sub(*count);
         }
     }
-    Ok(LockPlan::of_first(s, route, first, &counts, run))
+    Ok(LockPlan::of_first(session, route, first, &counts, run))
 }
 
 /// The rows that a statement has locked so far.
@@ -108,13 +111,13 @@ impl Claims<'_> {
     /// Tries to lock `rows`, each given as shard index and key, until no more are missing.
     async fn try_in_order(
         &mut self,
-        s: &mut Session,
+        session: &mut Session,
         mut rows: &[(usize, String)],
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         while self.missing > 0 && !rows.is_empty() {
             // After many skipped rows, a few unneeded locks are cheaper than a round trip per row.
-            let step = 1 + self.skipped / s.worker.shared.pool.skip_locked_step_rows.max(1);
+            let step = 1 + self.skipped / session.worker.shared.pool.skip_locked_step_rows.max(1);
             let (now, rest) = rows.split_at(rows.len().min(self.missing.max(step)));
             let reads = (0..self.locked.len()).filter_map(|n| {
                 let keys = now.iter().filter(|(of, _)| *of == n);
@@ -124,7 +127,7 @@ impl Claims<'_> {
                 (!keys.is_empty()).then(|| (n, read()))
             });
             let reads = Vec::from_iter(reads);
-            let found = first_cells(s, self.route, &reads, run).await?;
+            let found = first_cells(session, self.route, &reads, run).await?;
             let count = found.iter().map(Vec::len).sum();
             for ((n, _), keys) in reads.iter().zip(found) {
                 self.locked[*n].extend(keys.iter().filter_map(|key| KeyLiterals::checked(key)));

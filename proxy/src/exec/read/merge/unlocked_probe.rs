@@ -20,7 +20,7 @@ use shard::RowStream;
 
 /// Probes for the first `rows` of a table, with their key literals.
 pub(super) async fn with_literals(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     table: &LockingRead,
     rows: u64,
@@ -33,24 +33,24 @@ pub(super) async fn with_literals(
         limit: RowLimit::skipping(rows),
         ..route.clone()
     };
-    probe(s, &wider, &wider.text, UNCOMMITTED, run).await
+    probe(session, &wider, &wider.text, UNCOMMITTED, run).await
 }
 
 /// Returns the rows that `text` selects at an isolation level, or `None` if the probe is inconclusive.
 pub(super) async fn probe(
-    s: &mut Session,
+    session: &mut Session,
     route: &MergeRoute,
     text: &[u8],
     level: &str,
     run: Run<'_>,
 ) -> Result<Option<MergedRows>, ExecError> {
     // Use a timeout: all holders of pooled connections may be waiting for one more.
-    let wait = s.worker.shared.pool.probe_wait_ms.millis();
-    let leased = tokio::time::timeout(wait, SideConns::of(s, &route.shards, level));
-    let Ok(Ok(mut conns)) = s.cancellable(leased).await? else {
+    let wait = session.worker.shared.pool.probe_wait_ms.millis();
+    let leased = tokio::time::timeout(wait, SideConns::of(session, &route.shards, level));
+    let Ok(Ok(mut conns)) = session.cancellable(leased).await? else {
         return Ok(None);
     };
-    match merged(s, &mut conns, route, text, run).await {
+    match merged(session, &mut conns, route, text, run).await {
         Ok(taken) => Ok(Some(taken)),
         Err(Abort::Failed(error @ (ExecError::Gone | ExecError::Error(_)))) => Err(error),
         // If the statement itself is at fault, the server reports the error again later.
@@ -59,14 +59,14 @@ pub(super) async fn probe(
 }
 
 async fn merged(
-    s: &mut Session,
+    session: &mut Session,
     conns: &mut SideConns,
     route: &MergeRoute,
     text: &[u8],
     run: Run<'_>,
 ) -> Result<MergedRows, Abort> {
-    let request = request(s, text, route, run);
-    let time = cross_shard_write::common_time(s).filter(|_| run.plan.flags.clock);
+    let request = request(session, text, route, run);
+    let time = cross_shard_write::common_time(session).filter(|_| run.plan.flags.clock);
     let mut streams = Streams::default();
     let sent = async {
         for &shard in &route.shards {
@@ -80,12 +80,12 @@ async fn merged(
         }
         Ok::<_, ExecError>(())
     };
-    s.cancellable(sent).await??;
-    let writer = SinkWriter::new(s, run.with_sink(&DiscardSink));
+    session.cancellable(sent).await??;
+    let writer = SinkWriter::new(session, run.with_sink(&DiscardSink));
     let mut merge = Merge {
-        worker: &s.worker,
-        info: &s.client.info,
-        io: &mut s.io,
+        worker: &session.worker,
+        info: &session.client.info,
+        io: &mut session.io,
         route,
         conns,
         streams: &mut streams,
@@ -97,7 +97,7 @@ async fn merged(
     if !matches!(result, Err(Abort::Failed(_))) {
         for n in 0..streams.len() {
             let drained = streams.drain(n, conns);
-            s.cancellable(drained).await??;
+            session.cancellable(drained).await??;
         }
     }
     if result.is_ok() && streams.warnings() > 0 && !run.plan.flags.skips_locked {

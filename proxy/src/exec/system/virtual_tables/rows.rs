@@ -19,7 +19,7 @@ use txn::in_doubt::ShardConnections;
 
 /// Returns the rows of a virtual table, querying all proxies if it holds per-proxy data.
 pub(super) async fn of(
-    s: &mut Session,
+    session: &mut Session,
     table: VirtualTable,
     visibility: &SessionScope,
     catalog: &Catalog,
@@ -32,7 +32,7 @@ pub(super) async fn of(
                 limit: ROWS_MAX,
                 only: None,
             };
-            statements::digests(ask_proxies(s, request, warnings).await?)
+            statements::digests(ask_proxies(session, request, warnings).await?)
         }
         VirtualTable::SlowLog => {
             let request = SlowLogRequest {
@@ -40,36 +40,38 @@ pub(super) async fn of(
                 digest: None,
                 limit: ROWS_MAX,
             };
-            statements::slow_log(ask_proxies(s, request, warnings).await?)
+            statements::slow_log(ask_proxies(session, request, warnings).await?)
         }
         VirtualTable::Sessions => {
             let visible_to = visibility.clone();
             let request = SessionsRequest { visible_to };
-            statements::sessions(ask_proxies(s, request, warnings).await?)
+            statements::sessions(ask_proxies(session, request, warnings).await?)
         }
-        VirtualTable::Shards => cluster::shards(s, catalog),
-        VirtualTable::Instances => cluster::instances(s, catalog),
-        VirtualTable::Pools => cluster::pools(&ask_proxies(s, CountersRequest {}, warnings).await?),
+        VirtualTable::Shards => cluster::shards(session, catalog),
+        VirtualTable::Instances => cluster::instances(session, catalog),
+        VirtualTable::Pools => {
+            cluster::pools(&ask_proxies(session, CountersRequest {}, warnings).await?)
+        }
         VirtualTable::GlobalTransactions => {
-            let shared = s.worker.shared.clone();
+            let shared = session.worker.shared.clone();
             let mut servers = ShardConnections::new(&shared.directory, catalog);
-            let found = s.cancellable(in_doubt::list(&mut servers)).await?;
+            let found = session.cancellable(in_doubt::list(&mut servers)).await?;
             cluster::global_transactions(catalog, &found)
         }
         VirtualTable::Partitions => {
-            let replies = ask_proxies(s, PartitionsRequest {}, warnings).await?;
+            let replies = ask_proxies(session, PartitionsRequest {}, warnings).await?;
             let loads = replies.per_proxy.into_iter().filter_map(|h| h.result.ok());
             let loads = merge_partitions(loads);
-            let shards = s.worker.shared.shards();
-            let known = s.worker.shared.sizes.clone();
-            let sizes = s.cancellable(known.of(&shards, catalog)).await?;
+            let shards = session.worker.shared.shards();
+            let known = session.worker.shared.sizes.clone();
+            let sizes = session.cancellable(known.of(&shards, catalog)).await?;
             cluster::partitions(catalog, &loads, &sizes)
         }
         VirtualTable::Jobs => cluster::jobs(catalog),
-        VirtualTable::TrafficRules => cluster::traffic_rules(s, catalog),
+        VirtualTable::TrafficRules => cluster::traffic_rules(session, catalog),
         VirtualTable::Settings | VirtualTable::Audit => {
-            let meta = s.worker.shared.meta.clone();
-            let state = s.cancellable(meta.state()).await??;
+            let meta = session.worker.shared.meta.clone();
+            let state = session.cancellable(meta.state()).await??;
             match table {
                 VirtualTable::Settings => cluster::settings(&state),
                 _ => cluster::audit(&state),

@@ -18,7 +18,7 @@ use txn::commit_gate::CommitPermit;
 
 /// Commits the branches without preparing them. Those that only hold locks end last, so that the next holder
 /// sees the changes.
-pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
+pub(super) async fn run(session: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
     let only_locks = |branch: &Branch| branch.work() == BranchWork::Locked;
     let mut boundary = branches.len();
     if branches.iter().any(|b| b.wrote) {
@@ -26,12 +26,13 @@ pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), 
         boundary = branches.partition_point(|b| !only_locks(b));
     }
     let (others, lock_holders) = branches.split_at_mut(boundary);
-    let done = commit_together(s, others).await;
+    let done = commit_together(session, others).await;
     if !lock_holders.is_empty() {
         // They have no changes, so their responses do not affect the outcome.
         let mut responses = Vec::new();
         let round = Box::pin(commit_round(lock_holders, &mut responses));
-        let released = cancellable_with_grace(&s.worker, &s.io, &s.client.info, round).await;
+        let released =
+            cancellable_with_grace(&session.worker, &session.io, &session.client.info, round).await;
         if released.is_err() {
             lock_holders.iter_mut().for_each(|b| b.lease.discard());
         }
@@ -39,14 +40,14 @@ pub(super) async fn run(s: &mut Session, branches: &mut [Branch]) -> Result<(), 
     done
 }
 
-async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
+async fn commit_together(session: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
     let _gate_permit = match branches.iter().filter(|b| b.wrote).nth(1) {
-        Some(second) => Box::pin(pass_gate(s, second.shard, branches)).await,
+        Some(second) => Box::pin(pass_gate(session, second.shard, branches)).await,
         None => None,
     };
-    let worker = &s.worker;
-    let io = &s.io;
-    let info = &s.client.info;
+    let worker = &session.worker;
+    let io = &session.io;
+    let info = &session.client.info;
     // With a single branch, KILL is forwarded to its server, which then reports the COMMIT's outcome.
     let ending = match branches {
         [one] => {
@@ -67,7 +68,7 @@ async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(),
             None => cancellable_with_grace(worker, io, info, round).await,
         }
     };
-    if s.client.info.kill_state() != Kill::No {
+    if session.client.info.kill_state() != Kill::No {
         // A KILL that is still in flight must not hit the next session's statement.
         for branch in branches.iter_mut() {
             let is_pinned = !branch.pins.is_empty() && !branch.lease.is_dirty();
@@ -90,15 +91,16 @@ async fn commit_together(s: &mut Session, branches: &mut [Branch]) -> Result<(),
     if let Err(ExecError::Gone) = ended {
         return Err(ExecError::Gone);
     }
-    client_result(s, &results)
+    client_result(session, &results)
 }
 
 /// Waits for the consistent snapshots of the tables that the branches have changed.
-async fn pass_gate(s: &Session, shard: ShardId, branches: &[Branch]) -> Option<CommitPermit> {
+async fn pass_gate(session: &Session, shard: ShardId, branches: &[Branch]) -> Option<CommitPermit> {
     // The gate tells commits apart by their ids, and this one has none yet.
-    let gid = txn::recovery_service::new_gid(&s.worker.catalog(), shard)?;
+    let gid = txn::recovery_service::new_gid(&session.worker.catalog(), shard)?;
     Some(
-        s.worker
+        session
+            .worker
             .shared
             .commits
             .pass(gid, written_tables(branches))
@@ -107,13 +109,13 @@ async fn pass_gate(s: &Session, shard: ShardId, branches: &[Branch]) -> Option<C
 }
 
 /// Turns the responses of the branches into the client's result, and updates the commit metrics.
-fn client_result(s: &Session, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
+fn client_result(session: &Session, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
     if let [(shard, BranchResult::Unknown(cause))] = results {
-        let shard = s.worker.catalog().shard_name(*shard).to_string();
+        let shard = session.worker.catalog().shard_name(*shard).to_string();
         let cause = cause.clone();
         return Err(TransactionError::OutcomeUnknown { shard, cause }.into());
     }
-    let metrics = &s.worker.shared.metrics;
+    let metrics = &session.worker.shared.metrics;
     match evaluate(results) {
         Verdict::Committed => {
             if results.len() > 1 {
@@ -127,7 +129,7 @@ fn client_result(s: &Session, results: &[(ShardId, BranchResult)]) -> Result<(),
             refused,
             unknown,
         } => {
-            let catalog = s.worker.catalog();
+            let catalog = session.worker.catalog();
             let names = |list: &[ShardId]| list.iter().map(|s| catalog.shard_name(*s)).collect();
             let error = TransactionError::PartiallyCommitted {
                 committed: names(&committed),
@@ -143,8 +145,8 @@ fn client_result(s: &Session, results: &[(ShardId, BranchResult)]) -> Result<(),
 
 /// Pings every shard before several branches commit. A shard that has died since its last statement then
 /// aborts the transaction instead of breaking its atomicity. This only narrows the window.
-pub(super) async fn check_branches_live(s: &mut Session) -> Result<(), ExecError> {
-    let open = s.branches.iter_mut().filter(|b| b.open);
+pub(super) async fn check_branches_live(session: &mut Session) -> Result<(), ExecError> {
+    let open = session.branches.iter_mut().filter(|b| b.open);
     let mut branches: Vec<&mut Branch> = open.collect();
     if branches.len() < 2 {
         return Ok(());
@@ -164,9 +166,9 @@ pub(super) async fn check_branches_live(s: &mut Session) -> Result<(), ExecError
         };
     }
     if lost {
-        s.branches.transaction = Transaction::Aborted;
+        session.branches.transaction = Transaction::Aborted;
     }
-    s.branches.check_aborted().await
+    session.branches.check_aborted().await
 }
 
 /// Commits and confirms all branches in parallel. Each result is stored in the branch's position as it

@@ -17,25 +17,28 @@ const UNDO_RETRY: Duration = Duration::from_millis(50);
 
 /// Compensates the provisional commits on these shards, after the coordinator has rolled back.
 pub(super) async fn undo(
-    s: &Session,
+    session: &Session,
     gid: Gid,
     shards: &[ShardId],
 ) -> Vec<(ShardId, BranchResponse)> {
-    let deadline = Instant::now() + s.worker.shared.transactions.decision_wait();
-    let undoing = shards
-        .iter()
-        .map(|&shard| async move { (shard, undo_with_retries(s, gid, shard, deadline).await) });
+    let deadline = Instant::now() + session.worker.shared.transactions.decision_wait();
+    let undoing = shards.iter().map(|&shard| async move {
+        (
+            shard,
+            undo_with_retries(session, gid, shard, deadline).await,
+        )
+    });
     join_all(undoing).await
 }
 
 async fn undo_with_retries(
-    s: &Session,
+    session: &Session,
     gid: Gid,
     shard: ShardId,
     deadline: Instant,
 ) -> BranchResponse {
     loop {
-        let why = match undo_on(s, gid, shard).await {
+        let why = match undo_on(session, gid, shard).await {
             Ok(UndoOutcome::Complete { .. } | UndoOutcome::NothingToUndo) => {
                 return BranchResponse::Done;
             }
@@ -48,14 +51,14 @@ async fn undo_with_retries(
             return BranchResponse::Lost(why);
         }
         // Recovery may hold locks on the rows; make it poll again.
-        s.worker.shared.recovery.expedite(gid);
+        session.worker.shared.recovery.expedite(gid);
         tokio::time::sleep(UNDO_RETRY).await;
     }
 }
 
-async fn undo_on(s: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutcome, String> {
-    let catalog = s.worker.catalog();
-    let known = s.worker.shared.shards();
+async fn undo_on(session: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutcome, String> {
+    let catalog = session.worker.catalog();
+    let known = session.worker.shared.shards();
     let handle = known.get(catalog.shard_name(shard));
     let handle = handle.ok_or("the shard is no longer in the cluster")?;
     let opened = UndoConnection::open(handle.privileged_login()).await;
@@ -65,12 +68,17 @@ async fn undo_on(s: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutcome, S
 }
 
 /// Queues the undo log of a committed transaction for purging.
-pub(super) fn release_undo_log(s: &Session, gid: Gid, branches: &mut [Branch]) {
+pub(super) fn release_undo_log(session: &Session, gid: Gid, branches: &mut [Branch]) {
     for branch in branches.iter_mut().filter(|b| !b.undo_tables.is_empty()) {
-        s.worker.shared.recovery.purge_queue.add(CommittedBranch {
-            gid,
-            shard: branch.shard,
-            tables: std::mem::take(&mut branch.undo_tables),
-        });
+        session
+            .worker
+            .shared
+            .recovery
+            .purge_queue
+            .add(CommittedBranch {
+                gid,
+                shard: branch.shard,
+                tables: std::mem::take(&mut branch.undo_tables),
+            });
     }
 }

@@ -19,9 +19,9 @@ pub(super) struct Announcement {
 
 impl Announcement {
     /// Withdraws the announcement. No branch of the transaction may remain on any shard.
-    pub(super) fn end(self, s: &Session) {
-        s.worker.shared.key_moves.end(&self.gid);
-        let peers = s.worker.shared.peers.clone();
+    pub(super) fn end(self, session: &Session) {
+        session.worker.shared.key_moves.end(&self.gid);
+        let peers = session.worker.shared.peers.clone();
         let gid = self.gid;
         tokio::task::spawn_local(async move {
             peers.call_all(KeyMoveEnded { gid }).await;
@@ -46,19 +46,19 @@ async fn write_markers(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardE
 /// Announces that rows of these tables are moving. Rolls back the transaction if a proxy may have missed the
 /// announcement.
 pub(super) async fn announce(
-    s: &mut Session,
+    session: &mut Session,
     tables: TableBits,
 ) -> Result<Announcement, ExecError> {
-    let open = s.branches.iter().filter(|b| b.open);
+    let open = session.branches.iter().filter(|b| b.open);
     let shards: Vec<_> = open.map(|b| b.shard).collect();
     // In `best_effort` mode the transaction has no global id yet.
-    let new_id = || txn::recovery_service::new_gid(&s.worker.catalog(), *shards.first()?);
-    let Some(gid) = s.branches.transaction.gid().or_else(new_id) else {
-        s.branches.rollback_all().await;
+    let new_id = || txn::recovery_service::new_gid(&session.worker.catalog(), *shards.first()?);
+    let Some(gid) = session.branches.transaction.gid().or_else(new_id) else {
+        session.branches.rollback_all().await;
         return Err(TransactionError::NoTransactionId.into());
     };
-    if let Err(error) = write_markers(&s.worker, &shards).await {
-        s.branches.rollback_all().await;
+    if let Err(error) = write_markers(&session.worker, &shards).await {
+        session.branches.rollback_all().await;
         let cause = error.to_string();
         return Err(TransactionError::RolledBack { cause }.into());
     }
@@ -69,10 +69,10 @@ pub(super) async fn announce(
     };
     let announced = Announcement {
         gid: key_move.gid.clone(),
-        _own: s.worker.shared.key_moves.commit(key_move.clone()),
+        _own: session.worker.shared.key_moves.commit(key_move.clone()),
     };
     // Boxed, so that the future of an ordinary COMMIT stays small.
-    let replies = Box::pin(s.worker.shared.peers.call_all_with_retries(key_move)).await;
+    let replies = Box::pin(session.worker.shared.peers.call_all_with_retries(key_move)).await;
     let unconfirmed = replies.per_proxy.iter().find_map(|reply| {
         let silent = reply.result.as_ref().err();
         let silent = silent.filter(|silent| !silent.has_no_key_moves())?;
@@ -81,7 +81,7 @@ pub(super) async fn announce(
     let Some(why) = replies.stale.or(unconfirmed) else {
         return Ok(announced);
     };
-    s.branches.rollback_all().await;
-    announced.end(s);
+    session.branches.rollback_all().await;
+    announced.end(session);
     Err(TransactionError::KeyMoveUnacknowledged { why }.into())
 }

@@ -23,11 +23,11 @@ pub(super) fn doubt(worker: &Worker, branch: &Branch) -> Option<String> {
 
 /// Rolls back a distributed transaction that is already known to have lost locks, before any participant
 /// commits provisionally. Sends no request otherwise.
-pub(super) async fn check(s: &mut Session) -> Result<(), ExecError> {
-    if s.branches.iter().filter(|b| b.open).nth(1).is_none() {
+pub(super) async fn check(session: &mut Session) -> Result<(), ExecError> {
+    if session.branches.iter().filter(|b| b.open).nth(1).is_none() {
         return Ok(());
     }
-    let worker = &s.worker;
+    let worker = &session.worker;
     let loss = |branch: &mut Branch| {
         if !branch.open || branch.work() == BranchWork::Read {
             return None;
@@ -40,10 +40,10 @@ pub(super) async fn check(s: &mut Session) -> Result<(), ExecError> {
         }
         doubt(worker, branch)
     };
-    let Some(cause) = s.branches.iter_mut().find_map(loss) else {
+    let Some(cause) = session.branches.iter_mut().find_map(loss) else {
         return Ok(());
     };
-    count(&s.worker.shared.metrics.commits_refused);
-    s.branches.rollback_all().await;
+    count(&session.worker.shared.metrics.commits_refused);
+    session.branches.rollback_all().await;
     Err(TransactionError::RolledBack { cause }.into())
 }

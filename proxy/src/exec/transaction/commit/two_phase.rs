@@ -45,18 +45,18 @@ impl CommitRequest {
 
 /// Commits the branches atomically. Returns false if some may be left to recovery.
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     gid: Gid,
     branches: &mut [Branch],
 ) -> Result<bool, ExecError> {
     let (mut commit, step) = begin(gid.coordinator(), branches)?;
-    let mut step = refuse_unless_member(s, &mut commit, step).await;
+    let mut step = refuse_unless_member(session, &mut commit, step).await;
     let mut gate_permit = None;
     let mut ended: Option<ExecError> = None;
     let began = Instant::now();
     let verdict = loop {
         if gate_permit.is_none() && commit.needs_gate() {
-            let gate = &s.worker.shared.commits;
+            let gate = &session.worker.shared.commits;
             gate_permit = Some(gate.pass(gid, written_tables(branches)).await);
         }
         let (list, request) = match step {
@@ -69,12 +69,13 @@ pub(super) async fn run(
             }
             CommitStep::RollBack(list) => (list, CommitRequest::RollBack),
             CommitStep::Compensate(list) => {
-                let responses = Box::pin(compensation::undo(s, gid, &list)).await;
+                let responses = Box::pin(compensation::undo(session, gid, &list)).await;
                 step = commit.next(&responses);
                 continue;
             }
             CommitStep::QueryDecision => {
-                let resolved = resolve_lost_commit(s, gid, &mut commit, began, ended.is_some());
+                let resolved =
+                    resolve_lost_commit(session, gid, &mut commit, began, ended.is_some());
                 step = Box::pin(resolved).await;
                 continue;
             }
@@ -82,24 +83,28 @@ pub(super) async fn run(
         if commit.keeps_locks() {
             expedite_confirmations(branches, &list);
         }
-        let (responses, ended_now) = run_round(s, branches, &list, request).await;
+        let (responses, ended_now) = run_round(session, branches, &list, request).await;
         ended = ended.or(ended_now);
         step = commit.next(&responses);
     };
     if let CommitVerdict::Committed { late } = &verdict
         && !late.is_empty()
     {
-        Box::pin(commit_late(s, gid, late, branches)).await;
+        Box::pin(commit_late(session, gid, late, branches)).await;
     }
     let is_complete = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
     if let Some(permit) = gate_permit {
         permit.end(is_complete);
     }
-    s.client.statement.calls.begin_step(CallStep::Statement);
+    session
+        .client
+        .statement
+        .calls
+        .begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
-        compensation::release_undo_log(s, gid, branches);
+        compensation::release_undo_log(session, gid, branches);
     }
-    conclude(s, gid, verdict, ended).map(|()| is_complete)
+    conclude(session, gid, verdict, ended).map(|()| is_complete)
 }
 
 fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
@@ -111,9 +116,13 @@ fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
 }
 
 /// Turns the first step of a two-phase commit into a rollback if consistent snapshots would not wait for it.
-async fn refuse_unless_member(s: &Session, commit: &mut Commit, step: CommitStep) -> CommitStep {
+async fn refuse_unless_member(
+    session: &Session,
+    commit: &mut Commit,
+    step: CommitStep,
+) -> CommitStep {
     if let CommitStep::Prepare(list) = &step
-        && let Err(why) = s.worker.shared.membership.join().await
+        && let Err(why) = session.worker.shared.membership.join().await
     {
         let refusal = |shard: &ShardId| (*shard, BranchResponse::Refused(why.to_string()));
         return commit.next(&list.iter().map(refusal).collect::<Vec<_>>());
@@ -144,7 +153,7 @@ fn begin(coordinator: ShardId, branches: &[Branch]) -> Result<(Commit, CommitSte
 
 /// Determines the next step after the coordinator's response to a COMMIT started at `began` was lost.
 async fn resolve_lost_commit(
-    s: &mut Session,
+    session: &mut Session,
     gid: Gid,
     commit: &mut Commit,
     began: Instant,
@@ -152,17 +161,18 @@ async fn resolve_lost_commit(
 ) -> CommitStep {
     if commit.has_provisional() {
         // Recovery keeps the provisional rows locked while the coordinator is unreachable.
-        s.worker.shared.recovery.expedite(gid);
+        session.worker.shared.recovery.expedite(gid);
     }
     let response = if is_ended {
         BranchResponse::Lost(SESSION_ENDED.to_string())
     } else {
-        query_decision(s, gid).await
+        query_decision(session, gid).await
     };
     // While this proxy was stalled, others may have completed the transaction and purged its decision. The
     // coordinator then also reports "aborted", now or on any later query. Branches that are still in doubt
     // are left to recovery, because their decision is retained.
-    let may_be_purged = began.elapsed() > s.worker.shared.transactions.decision_trust_period();
+    let may_be_purged =
+        began.elapsed() > session.worker.shared.transactions.decision_trust_period();
     if matches!(response, BranchResponse::Aborted | BranchResponse::Lost(_)) && may_be_purged {
         let why = "its response was lost, and the decision may have been purged by now \
                    (transactions.decision_retention_s); the other shards will have the same outcome";
@@ -180,11 +190,11 @@ const CLOSE_DELAY: Duration = Duration::from_millis(100);
 
 /// Commits prepared branches that lost their connections over new ones, so that a client that gets OK can
 /// read its writes. A shard that is down or unreachable is left to recovery.
-async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch]) {
+async fn commit_late(session: &Session, gid: Gid, late: &[ShardId], branches: &[Branch]) {
     let prepared = branches
         .iter()
         .filter(|b| b.wrote && late.contains(&b.shard));
-    let worker = &s.worker;
+    let worker = &session.worker;
     let commit = async |shard| -> Result<(), ShardError> {
         let catalog = worker.catalog();
         let known = worker.shared.shards();
@@ -209,7 +219,7 @@ async fn commit_late(s: &Session, gid: Gid, late: &[ShardId], branches: &[Branch
     }));
     let bounded = tokio::time::timeout(worker.shared.transactions.decision_wait(), all);
     // However the wait ends, the transaction is committed and recovery completes it.
-    let _ = cancellable_with_grace(worker, &s.io, &s.client.info, bounded).await;
+    let _ = cancellable_with_grace(worker, &session.io, &session.client.info, bounded).await;
 }
 
 const SESSION_ENDED: &str = "the session was terminated before the shard responded";
@@ -217,17 +227,17 @@ const SESSION_ENDED: &str = "the session was terminated before the shard respond
 /// Sends the request to each listed branch. Branches that have not responded when the session ends count as
 /// lost.
 async fn run_round(
-    s: &Session,
+    session: &Session,
     branches: &mut [Branch],
     list: &[ShardId],
     request: CommitRequest,
 ) -> (Vec<(ShardId, BranchResponse)>, Option<ExecError>) {
-    s.client.statement.calls.begin_step(request.step());
+    session.client.statement.calls.begin_step(request.step());
     let mut received = BTreeMap::new();
     let pending = send_and_collect(branches, list, request, &mut received);
-    let worker = &s.worker;
-    let io = &s.io;
-    let info = &s.client.info;
+    let worker = &session.worker;
+    let io = &session.io;
+    let info = &session.client.info;
     let waited = match request {
         CommitRequest::Prepare | CommitRequest::Confirm => {
             cancellable(worker, io, info, pending).await
@@ -241,7 +251,7 @@ async fn run_round(
         .map(|shard| (*shard, received.remove(shard).unwrap_or_else(lost)))
         .collect();
     if matches!(request, CommitRequest::Prepare | CommitRequest::Confirm) {
-        distrust_replaced_primaries(s, branches, &mut responses);
+        distrust_replaced_primaries(session, branches, &mut responses);
     }
     (responses, waited.err())
 }
@@ -249,14 +259,14 @@ async fn run_round(
 /// Makes the successes of primaries that may have been replaced inconclusive. Semi-sync does not hold back a
 /// ping, or the XA PREPARE of a branch that changed no row.
 fn distrust_replaced_primaries(
-    s: &Session,
+    session: &Session,
     branches: &[Branch],
     responses: &mut [(ShardId, BranchResponse)],
 ) {
     for (shard, response) in responses {
         if *response == BranchResponse::Done
             && let Some(branch) = branches.iter().find(|b| b.shard == *shard)
-            && let Some(why) = lock_holders::doubt(&s.worker, branch)
+            && let Some(why) = lock_holders::doubt(&session.worker, branch)
         {
             *response = BranchResponse::Lost(why);
         }
@@ -337,8 +347,8 @@ async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchR
 }
 
 /// Queries the coordinator for its decision on a new connection, retrying until the configured timeout.
-async fn query_decision(s: &mut Session, gid: Gid) -> BranchResponse {
-    let worker = s.worker.clone();
+async fn query_decision(session: &mut Session, gid: Gid) -> BranchResponse {
+    let worker = session.worker.clone();
     let limit = worker.shared.transactions.decision_wait();
     let began = Instant::now();
     let polling = async {
@@ -360,18 +370,19 @@ async fn query_decision(s: &mut Session, gid: Gid) -> BranchResponse {
             }
         }
     };
-    let decision = cancellable_with_grace(&s.worker, &s.io, &s.client.info, polling).await;
+    let decision =
+        cancellable_with_grace(&session.worker, &session.io, &session.client.info, polling).await;
     decision.unwrap_or_else(|_| BranchResponse::Lost(SESSION_ENDED.to_string()))
 }
 
 /// Turns the verdict into the client's result, and alerts recovery to any work that remains.
 fn conclude(
-    s: &Session,
+    session: &Session,
     gid: Gid,
     verdict: CommitVerdict,
     ended: Option<ExecError>,
 ) -> Result<(), ExecError> {
-    let shared = &s.worker.shared;
+    let shared = &session.worker.shared;
     let error = match verdict {
         CommitVerdict::Committed { late } => {
             count(&shared.metrics.commits);
@@ -408,7 +419,7 @@ fn conclude(
             TransactionError::InDoubt { gid, cause }
         }
         CommitVerdict::Unknown { shard, why: cause } => {
-            let shard = s.worker.catalog().shard_name(shard).to_string();
+            let shard = session.worker.catalog().shard_name(shard).to_string();
             TransactionError::OutcomeUnknown { shard, cause }
         }
     };

@@ -200,11 +200,11 @@ fn assigned(
 }
 
 /// Consumes a name; true if it is `column`, with or without its table as qualifier.
-fn names_column(c: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
+fn names_column(cursor: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
     let mut parts = Vec::new();
-    while let Some(name) = c.name() {
+    while let Some(name) = cursor.name() {
         parts.push(name);
-        if !c.eat_op(Op::Dot) {
+        if !cursor.eat_op(Op::Dot) {
             break;
         }
     }
@@ -219,17 +219,19 @@ fn names_column(c: &mut Cursor<'_>, insert: &Insert, column: &str) -> bool {
 /// Classifies the value after `=`. `LAST_INSERT_ID()` converts its argument to an integer, which leaves an id
 /// unchanged.
 fn value(
-    c: &mut Cursor<'_>,
+    cursor: &mut Cursor<'_>,
     insert: &Insert,
     table: &Table,
     column: &str,
     is_id: bool,
 ) -> Assigned {
-    let start = c.index;
+    let start = cursor.index;
     let ends = |c: &Cursor<'_>| {
         c.at_end() || c.is_op(Op::Comma) || c.is_op(Op::Semicolon) || c.is_word("RETURNING")
     };
-    if column_given(c, insert, table).is_some_and(|given| given.is_name(column)) && ends(c) {
+    if column_given(cursor, insert, table).is_some_and(|given| given.is_name(column))
+        && ends(cursor)
+    {
         return Assigned::NewValue;
     }
     let of_rows = !matches!(insert.source, InsertSource::Select(_));
@@ -242,16 +244,16 @@ fn value(
         if function == Some("LAST_INSERT_ID") && !is_id {
             continue;
         }
-        c.index = start;
+        cursor.index = start;
         let opened = match function {
             None => true,
-            Some(name) => c.eat(name) && c.eat_op(Op::LParen),
+            Some(name) => cursor.eat(name) && cursor.eat_op(Op::LParen),
         };
         let is_it = opened
-            && names_column(c, insert, column)
-            && (function.is_none() || c.eat_op(Op::RParen));
+            && names_column(cursor, insert, column)
+            && (function.is_none() || cursor.eat_op(Op::RParen));
         // Without VALUES(), the name may refer to a column of the SELECT.
-        if is_it && ends(c) && (of_rows || function.is_some_and(|f| f.starts_with("VALUE"))) {
+        if is_it && ends(cursor) && (of_rows || function.is_some_and(|f| f.starts_with("VALUE"))) {
             return means;
         }
     }

@@ -10,15 +10,19 @@ use sql::lexer::Op;
 
 /// Consumes a name. If it refers to a value of the new row, returns the column that the value is inserted
 /// into.
-pub(super) fn column_given(c: &mut Cursor<'_>, insert: &Insert, table: &Table) -> Option<String> {
+pub(super) fn column_given(
+    cursor: &mut Cursor<'_>,
+    insert: &Insert,
+    table: &Table,
+) -> Option<String> {
     let alias = insert.alias.as_ref()?;
-    let mut name = c.name()?;
-    if c.eat_op(Op::Dot) {
-        name = c.name().filter(|_| name == alias.name)?;
+    let mut name = cursor.name()?;
+    if cursor.eat_op(Op::Dot) {
+        name = cursor.name().filter(|_| name == alias.name)?;
     } else if alias.columns.is_none() || table.has_column(&name) {
         return None;
     }
-    if c.is_op(Op::Dot) || c.is_op(Op::LParen) {
+    if cursor.is_op(Op::Dot) || cursor.is_op(Op::LParen) {
         return None;
     }
     let inserted: Vec<&String> = match insert.columns.as_deref() {

@@ -128,16 +128,20 @@ fn named(
 
 /// The target column that receives the SELECT's column `wanted` and stores all its values unchanged.
 fn inserted_as<'t>(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     insert: &Insert,
     table: &'t Table,
     wanted: &SourceColumn,
 ) -> Option<&'t str> {
-    let block = a
-        .block_of(0)
-        .filter(|_| a.is_exactly_analyzed() && !table.definition.has_before_insert_trigger())?;
+    let block = analysis.block_of(0).filter(|_| {
+        analysis.is_exactly_analyzed() && !table.definition.has_before_insert_trigger()
+    })?;
     let has_star = (0..block.items.len()).any(|n| block.value(n).is_none());
-    if has_star || block.is_distinct() || !block.group_by.is_empty() || a.combines_rows(block) {
+    if has_star
+        || block.is_distinct()
+        || !block.group_by.is_empty()
+        || analysis.combines_rows(block)
+    {
         return None;
     }
     (0..block.items.len()).find_map(|n| {
@@ -145,7 +149,7 @@ fn inserted_as<'t>(
         let Binding::Instance(i) = selected.binding else {
             return None;
         };
-        let instance = &a.instances[i];
+        let instance = &analysis.instances[i];
         let is_it = selected.name.last()?.value.is_name(&wanted.name)
             && wanted.table.as_ref().is_none_or(|t| *t == instance.alias);
         let from = instance.table().filter(|t| is_it && !t.is_view())?;
@@ -154,7 +158,7 @@ fn inserted_as<'t>(
             None | Some([]) => table.definition.visible().nth(n)?,
             Some(names) => table.definition.column(names.get(n)?)?,
         };
-        let holds_null = to.nullable || !from.nullable && !a.is_on_nullable_side(i);
+        let holds_null = to.nullable || !from.nullable && !analysis.is_on_nullable_side(i);
         let is_alike = from.data_type == to.data_type && from.collation == to.collation;
         // The client's text may use a different character set.
         (is_alike && holds_null && !to.auto_increment && to.name.is_ascii()).then_some(&*to.name)

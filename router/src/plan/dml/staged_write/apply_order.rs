@@ -111,19 +111,25 @@ impl<'a> Planner<'a> {
 }
 
 /// The ORDER BY items, if all are columns.
-fn sorted_by(mut c: Cursor<'_>, table: &Table) -> Option<Vec<(String, bool)>> {
+fn sorted_by(mut cursor: Cursor<'_>, table: &Table) -> Option<Vec<(String, bool)>> {
     let mut columns = Vec::new();
-    let mut has_more = c.eat("BY");
+    let mut has_more = cursor.eat("BY");
     while has_more {
-        let mut name = c.name()?;
-        while c.eat_op(Op::Dot) {
-            name = c.name()?;
+        let mut name = cursor.name()?;
+        while cursor.eat_op(Op::Dot) {
+            name = cursor.name()?;
         }
         let column = table.definition.column(&name)?;
-        columns.push((column.name.clone(), !c.eat("ASC") && c.eat("DESC")));
-        has_more = c.eat_op(Op::Comma);
+        columns.push((
+            column.name.clone(),
+            !cursor.eat("ASC") && cursor.eat("DESC"),
+        ));
+        has_more = cursor.eat_op(Op::Comma);
     }
-    let ends = c.at_end() || c.is_op(Op::Semicolon) || c.is_word("LIMIT") || c.is_word("RETURNING");
+    let ends = cursor.at_end()
+        || cursor.is_op(Op::Semicolon)
+        || cursor.is_word("LIMIT")
+        || cursor.is_word("RETURNING");
     ends.then_some(columns)
 }
 

@@ -55,15 +55,19 @@ fn keys_with_delete_action<'t>(
 }
 
 /// True for a subquery correlated with `parent` that may read the child rows of a different parent row.
-fn reads_others_children(a: &Analysis<'_>, b: &Block<'_>, parent: &Table) -> bool {
-    let is_parent = |i: usize| a.instances[i].table().is_some_and(|t| t.id == parent.id);
-    let outer = b.query.map_or(&[][..], |q| &a.queries[q].outer);
+fn reads_others_children(analysis: &Analysis<'_>, block: &Block<'_>, parent: &Table) -> bool {
+    let is_parent = |i: usize| {
+        analysis.instances[i]
+            .table()
+            .is_some_and(|t| t.id == parent.id)
+    };
+    let outer = block.query.map_or(&[][..], |q| &analysis.queries[q].outer);
     let is_bound = |child: usize, key: &ForeignKey| {
         key.columns
             .iter()
             .zip(&key.referred)
             .all(|(own, referred)| {
-                let mut conditions = b.expressions().into_iter().filter_map(equated);
+                let mut conditions = block.expressions().into_iter().filter_map(equated);
                 conditions.any(|mut sides| {
                     sides.sort_by_key(|(i, _)| *i != child);
                     let [(i, left), (o, right)] = sides;
@@ -72,9 +76,9 @@ fn reads_others_children(a: &Analysis<'_>, b: &Block<'_>, parent: &Table) -> boo
             })
     };
     outer.iter().any(|i| is_parent(*i))
-        && b.instances.iter().any(|i| {
+        && block.instances.iter().any(|i| {
             // If the target table itself is read again, that happens before any row is deleted.
-            let child = a.instances[*i].table().filter(|t| t.id != parent.id);
+            let child = analysis.instances[*i].table().filter(|t| t.id != parent.id);
             let keys: Vec<_> = child
                 .into_iter()
                 .flat_map(|t| keys_with_delete_action(t, parent))
@@ -84,18 +88,18 @@ fn reads_others_children(a: &Analysis<'_>, b: &Block<'_>, parent: &Table) -> boo
 }
 
 /// The instances and columns of `a = b`.
-fn equated<'p>(p: &'p AnalyzedExpr<'_>) -> Option<[(usize, &'p str); 2]> {
+fn equated<'p>(expr: &'p AnalyzedExpr<'_>) -> Option<[(usize, &'p str); 2]> {
     let Expr::BinaryOp {
         left,
         op: BinaryOperator::Eq,
         right,
-    } = p.expr
+    } = expr.expr
     else {
         return None;
     };
     let is_name = |e: &Expr| matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
     let side = |n: usize| {
-        let column = p
+        let column = expr
             .columns
             .get(n)
             .filter(|_| is_name(left) && is_name(right))?;

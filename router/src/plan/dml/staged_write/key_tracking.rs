@@ -85,13 +85,17 @@ impl Planner<'_> {
         Ok(Plan::Query(f))
     }
 
-    fn tracked_change(self, a: &Analysis<'_>, keys: Arc<GlobalKeys>) -> Option<TrackedChange> {
-        let ([block], [_]) = (&a.blocks[..], &a.instances[..]) else {
+    fn tracked_change(
+        self,
+        analysis: &Analysis<'_>,
+        keys: Arc<GlobalKeys>,
+    ) -> Option<TrackedChange> {
+        let ([block], [_]) = (&analysis.blocks[..], &analysis.instances[..]) else {
             return None;
         };
         let deletes = self.deletes();
         let limit = match &block.limit {
-            Some(limit) => Some(source(a.tokens, limit.expr)?),
+            Some(limit) => Some(source(analysis.tokens, limit.expr)?),
             None => None,
         };
         // The first of these keywords, or the end of the statement.
@@ -123,7 +127,7 @@ impl Planner<'_> {
             )
         };
         let flags = StatementFlags::of(self.text, self.tokens.get(start as usize..)?);
-        let calls_stored_function = a.calls.iter().any(|call| {
+        let calls_stored_function = analysis.calls.iter().any(|call| {
             (call.function.is_none() || call.is_stored)
                 && call.tokens.is_none_or(|t| t.start >= start)
         });
@@ -131,9 +135,9 @@ impl Planner<'_> {
             || flags.uses_session_values()
             || flags.sets_last_insert_id
             || calls_stored_function);
-        let is_plain = a.is_exactly_analyzed()
+        let is_plain = analysis.is_exactly_analyzed()
             && sql::parse::verb_at(self.text, self.tokens) == 0
-            && !is_multi_table_delete(a)
+            && !is_multi_table_delete(analysis)
             && !self.flags.writes_user_variables
             && !self.has_word(b"RETURNING")
             && !self.has_word(b"IGNORE");

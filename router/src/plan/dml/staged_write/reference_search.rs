@@ -13,10 +13,10 @@ impl Planner<'_> {
     /// Adds the staged alternative to a write that runs on every shard, unless it selects one row by key.
     pub(super) fn with_staged_search(
         self,
-        f: QueryPlan,
+        query: QueryPlan,
         analysis: Option<&Analysis<'_>>,
     ) -> QueryPlan {
-        let is_everywhere = matches!(f.target, Target::AllShards);
+        let is_everywhere = matches!(query.target, Target::AllShards);
         match self.names.tables.first() {
             Some(table) if is_everywhere && !changes_one_row(table, self.text, self.tokens) => {
                 let why = "without gap locks, each shard could match different rows";
@@ -24,9 +24,12 @@ impl Planner<'_> {
                     .change_plan(Vec::new(), analysis, why)
                     .unwrap_or_else(|_| CrossShardPlan::refused(searched_write_refusal(table)));
                 let cross_shard = Some(Box::new(cross_shard));
-                QueryPlan { cross_shard, ..f }
+                QueryPlan {
+                    cross_shard,
+                    ..query
+                }
             }
-            _ => f,
+            _ => query,
         }
     }
 }

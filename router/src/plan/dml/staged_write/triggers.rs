@@ -36,9 +36,9 @@ impl Planner<'_> {
         source: Planner<'_>,
         staged: &StagedWrite,
         table: &Table,
-        t: &Trigger,
+        trigger: &Trigger,
     ) -> bool {
-        let is_at = |event| t.event.ends_with(event);
+        let is_at = |event| trigger.event.ends_with(event);
         let (runs, is_plain) = match &staged.effect {
             StagedEffect::Added(added) => (
                 is_at("INSERT")
@@ -55,8 +55,8 @@ impl Planner<'_> {
             StagedEffect::Changed => return false,
         };
         // Shards receive the rows in a different order; only new rows with the same key keep theirs.
-        let keeps_order = staged.effect != StagedEffect::Changed || t.is_row_local();
-        !runs || is_plain && keeps_order && source.can_fire_after_reads(table, t)
+        let keeps_order = staged.effect != StagedEffect::Changed || trigger.is_row_local();
+        !runs || is_plain && keeps_order && source.can_fire_after_reads(table, trigger)
     }
 
     /// True if the triggers of an UPDATE or DELETE may fire after all its rows have been found.

@@ -37,13 +37,13 @@ impl TableUses {
     /// Collects the references to `table`; `None` if all rows are needed. Set `beyond_limit` if rows that
     /// LIMIT excludes matter too.
     pub(super) fn of(
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         links: &[SemiJoin],
         table: &Table,
         beyond_limit: bool,
     ) -> Option<Self> {
-        let instances = a.instances_of(table.id);
-        if instances.len() > USES_MAX || !a.is_understood || a.doubt.is_some() {
+        let instances = analysis.instances_of(table.id);
+        if instances.len() > USES_MAX || !analysis.is_understood || analysis.doubt.is_some() {
             return None;
         }
         let is_alone = instances.len() == 1;
@@ -59,12 +59,12 @@ impl TableUses {
                 instance,
                 is_in_view: false,
                 followers: Vec::new(),
-                pushdown_predicates: a.pushdown_predicates(instance),
-                implied_predicates: a.implied_predicates(instance),
+                pushdown_predicates: analysis.pushdown_predicates(instance),
+                implied_predicates: analysis.implied_predicates(instance),
                 links: links.iter().filter(leads_here).cloned().collect(),
                 // Rows fetched for another reference could tie with the first rows, and lack their join
                 // matches.
-                first: a
+                first: analysis
                     .limit_pushdown(instance)
                     .filter(|_| is_alone && !beyond_limit),
                 distinct: None,
@@ -105,14 +105,16 @@ impl TableUses {
 
     /// Enables DISTINCT pushdown, for non-locking reads only. References with a semi-join are exempt: a
     /// lookup is faster than grouping the whole table.
-    pub(super) fn push_distinct(&mut self, a: &Analysis<'_>, table: &TableName) {
+    pub(super) fn push_distinct(&mut self, analysis: &Analysis<'_>, table: &TableName) {
         for own in self
             .0
             .iter_mut()
             .filter(|u| u.links.is_empty() && u.first.is_none() && !u.is_in_view)
         {
             let name = table.quoted();
-            own.distinct = a.distinct_pushdown(own.instance).map(|rows| (rows, name));
+            own.distinct = analysis
+                .distinct_pushdown(own.instance)
+                .map(|rows| (rows, name));
         }
     }
 
@@ -120,14 +122,14 @@ impl TableUses {
     /// the table.
     pub(crate) fn remove(
         &mut self,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         removed: &[TableInstanceId],
     ) -> Option<Vec<TableInstanceId>> {
         if self.0.iter().any(|u| u.is_in_view) {
             return None;
         }
         self.0.retain(|u| !removed.contains(&u.instance));
-        let all = a.semi_joins();
+        let all = analysis.semi_joins();
         for own in &mut self.0 {
             // The values that would have selected a removed instance's rows select their matches too.
             let lost = own.links.iter().filter(|l| removed.contains(&l.from.0));
@@ -141,21 +143,21 @@ impl TableUses {
             own.links.retain(|l| !removed.contains(&l.from.0));
         }
         if let [only] = &mut self.0[..] {
-            only.first = a.limit_pushdown(only.instance);
+            only.first = analysis.limit_pushdown(only.instance);
         }
         Some(self.0.iter().map(|u| u.instance).collect())
     }
 
     /// Keeps only the reference `leader` if all others are joined to it on the full primary key and so need
     /// no further rows. Returns false otherwise.
-    pub(super) fn follow(&mut self, a: &Analysis<'_>, leader: TableInstanceId) -> bool {
-        let table = a.instances[leader].table();
+    pub(super) fn follow(&mut self, analysis: &Analysis<'_>, leader: TableInstanceId) -> bool {
+        let table = analysis.instances[leader].table();
         let mut keys = table.into_iter().flat_map(|t| &t.definition.unique_keys);
         let Some(primary) = keys.find(|k| k.name == "PRIMARY") else {
             return false;
         };
         // Two references to a CTE could each supply part of the key.
-        if primary.columns.len() > 1 && a.queries.iter().any(|q| !q.ctes.is_empty()) {
+        if primary.columns.len() > 1 && analysis.queries.iter().any(|q| !q.ctes.is_empty()) {
             return false;
         }
         let is_joined = |own: &TableUse| {
@@ -169,7 +171,7 @@ impl TableUses {
             return false;
         }
         let followers = Vec::from_iter(others.map(|u| u.instance));
-        self.remove(a, &followers);
+        self.remove(analysis, &followers);
         for own in &mut self.0 {
             own.followers.clone_from(&followers);
         }

@@ -23,7 +23,7 @@ pub(crate) struct LeadingPlan {
 impl Planner<'_> {
     /// Finds the leading table. `None` unless FROM and WHERE can be re-evaluated with the same result and no
     /// side effects.
-    pub(super) fn leading(self, a: &Analysis<'_>) -> Option<LeadingPlan> {
+    pub(super) fn leading(self, analysis: &Analysis<'_>) -> Option<LeadingPlan> {
         let t = self.flags;
         let is_repeatable = !(t.uses_session_values()
             || t.calc_found_rows
@@ -31,14 +31,16 @@ impl Planner<'_> {
             || t.last_insert_id
             || t.may_block)
             && t.stored_calls == StoredCalls::Unknown;
-        let expressions = a.blocks.iter().flat_map(|b| b.expressions());
-        let mut classes = expressions.map(|p| a.properties(p));
+        let expressions = analysis.blocks.iter().flat_map(|b| b.expressions());
+        let mut classes = expressions.map(|p| analysis.properties(p));
         let is_same = classes.all(|c| {
             let e = c.effects;
             !(c.reads_variables || e.differs_between_shards() || e.lock || e.insert_id || e.waits)
         });
-        let of = a.leading_table().filter(|_| is_repeatable && is_same)?;
-        let instance = &a.instances[of.instance];
+        let of = analysis
+            .leading_table()
+            .filter(|_| is_repeatable && is_same)?;
+        let instance = &analysis.instances[of.instance];
         let table = instance.table()?;
         let alias = instance.alias.clone();
         let mut total = of.first.clone();

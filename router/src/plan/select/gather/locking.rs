@@ -84,11 +84,11 @@ impl Planner<'_> {
     fn lock_for_write(
         self,
         copied: &mut GatherTable,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         locks: &[Option<TableLock>],
         is_changed: bool,
     ) -> Result<Option<TableLock>, &'static str> {
-        let uses = locks_of(a, locks, &copied.name);
+        let uses = locks_of(analysis, locks, &copied.name);
         let Some(lock) = uses.iter().flatten().next().copied() else {
             return Ok(None);
         };
@@ -96,7 +96,7 @@ impl Planner<'_> {
         let is_for_all = (lock.is_exclusive || !is_changed && lock.limits_waiting())
             && !self.view_base_tables().contains(&copied.name)
             && (uses.iter().all(|u| u.map(words) == Some(words(lock)))
-                || uses.iter().flatten().count() == 1 && chooses_rows(copied, a, locks));
+                || uses.iter().flatten().count() == 1 && chooses_rows(copied, analysis, locks));
         if is_for_all {
             return Ok(Some(lock));
         }
@@ -151,20 +151,20 @@ impl Planner<'_> {
 
 /// The lock of each reference to `table`.
 fn locks_of(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     locks: &[Option<TableLock>],
     table: &TableName,
 ) -> Vec<Option<TableLock>> {
-    let all = a.instances.iter().zip(locks);
+    let all = analysis.instances.iter().zip(locks);
     let uses = all.filter(|(i, _)| i.table().is_some_and(|t| t.name == *table));
     uses.map(|(_, lock)| *lock).collect()
 }
 
 /// True if a SELECT has both SKIP LOCKED and LIMIT.
-fn skips_to_limit(a: &Analysis<'_>, locks: &[Option<TableLock>]) -> bool {
+fn skips_to_limit(analysis: &Analysis<'_>, locks: &[Option<TableLock>]) -> bool {
     let is_limited = |i: usize| {
-        let query = a.blocks[a.instances[i].block].query;
-        query.is_some_and(|q| a.queries[q].limit.is_some())
+        let query = analysis.blocks[analysis.instances[i].block].query;
+        query.is_some_and(|q| analysis.queries[q].limit.is_some())
     };
     let mut skipping = (0..locks.len()).filter(|i| locks[*i].is_some_and(|l| l.skips));
     skipping.any(is_limited)
@@ -172,20 +172,29 @@ fn skips_to_limit(a: &Analysis<'_>, locks: &[Option<TableLock>]) -> bool {
 
 /// True if the reference with a locking clause selects the rows of all other references to the table, as in
 /// the subquery of a job queue worker. If so, restricts the fetch to its rows.
-fn chooses_rows(copied: &mut GatherTable, a: &Analysis<'_>, locks: &[Option<TableLock>]) -> bool {
+fn chooses_rows(
+    copied: &mut GatherTable,
+    analysis: &Analysis<'_>,
+    locks: &[Option<TableLock>],
+) -> bool {
     let is_leader = |i: &usize| {
-        a.instances[*i]
+        analysis.instances[*i]
             .table()
             .is_some_and(|t| t.name == copied.name)
-            && locks[*i].is_some_and(|l| l.limits_waiting() || a.limit_pushdown(*i).is_some())
+            && locks[*i]
+                .is_some_and(|l| l.limits_waiting() || analysis.limit_pushdown(*i).is_some())
     };
     let Some(leader) = (0..locks.len()).find(is_leader) else {
         return false;
     };
-    if !copied.uses.as_mut().is_some_and(|u| u.follow(a, leader)) {
+    if !copied
+        .uses
+        .as_mut()
+        .is_some_and(|u| u.follow(analysis, leader))
+    {
         return false;
     }
-    if let Some(keyed) = KeyedTable::of(a, leader) {
+    if let Some(keyed) = KeyedTable::of(analysis, leader) {
         copied.rows = RowLocation::Keyed(keyed);
     }
     true

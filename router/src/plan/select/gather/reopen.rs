@@ -197,10 +197,13 @@ impl ReopenRewriter<'_, '_> {
 
 /// True if MySQL rejects a write to one of `changed` because a subquery reads it (error 1093). Reading it
 /// through a derived table or a CTE is allowed.
-pub(in crate::plan) fn subquery_reads_target(a: &Analysis<'_>, changed: &[&TableName]) -> bool {
+pub(in crate::plan) fn subquery_reads_target(
+    analysis: &Analysis<'_>,
+    changed: &[&TableName],
+) -> bool {
     let is_changed = |i: &&TableInstance| i.table().is_some_and(|t| changed.contains(&&t.name));
-    let mut uses = a.instances.iter().filter(is_changed);
-    uses.any(|i| i.block != 0 && !a.is_in_derived_table(&a.blocks[i.block]))
+    let mut uses = analysis.instances.iter().filter(is_changed);
+    uses.any(|i| i.block != 0 && !analysis.is_in_derived_table(&analysis.blocks[i.block]))
 }
 
 #[cfg(test)]

@@ -26,17 +26,22 @@ impl TieBreakers {
 
 impl Gather {
     /// Breaks the ties of a join with LIMIT that is sorted by one table, in the statement and on the shards.
-    pub(super) fn break_ties(&mut self, a: &Analysis<'_>) -> Option<()> {
-        let block = a
+    pub(super) fn break_ties(&mut self, analysis: &Analysis<'_>) -> Option<()> {
+        let block = analysis
             .block_of(0)
             .filter(|b| b.instances.len() > 1 && self.searches.is_empty())?;
-        let after_token = a.queries[0].clauses.order_by?.content.end.checked_sub(1)? as usize;
+        let after_token = analysis.queries[0]
+            .clauses
+            .order_by?
+            .content
+            .end
+            .checked_sub(1)? as usize;
         let mut instances = block.instances.iter();
-        let (sorted, first) = instances.find_map(|i| Some((*i, a.limit_of(block, *i)?)))?;
-        let table = a.instances[sorted].table()?;
+        let (sorted, first) = instances.find_map(|i| Some((*i, analysis.limit_of(block, *i)?)))?;
+        let table = analysis.instances[sorted].table()?;
         if first.is_total
             || tie_breakers(&table.definition).is_empty()
-            || !a.instances[sorted].label.is_ascii()
+            || !analysis.instances[sorted].label.is_ascii()
         {
             return None;
         }
@@ -48,9 +53,9 @@ impl Gather {
         for &i in block
             .instances
             .iter()
-            .filter(|i| **i != sorted && a.instances[**i].label.is_ascii())
+            .filter(|i| **i != sorted && analysis.instances[**i].label.is_ascii())
         {
-            let key = a.instances[i]
+            let key = analysis.instances[i]
                 .table()
                 .map_or(&[][..], |t| tie_breakers(&t.definition));
             columns.extend(key.iter().map(|column| (i, column, false)));
@@ -59,7 +64,7 @@ impl Gather {
             let direction = if is_descending { " DESC" } else { "" };
             format!(
                 ", {}{direction}",
-                quote_qualified(&a.instances[i].label, column)
+                quote_qualified(&analysis.instances[i].label, column)
             )
         };
         let columns = columns.into_iter().map(item).collect();

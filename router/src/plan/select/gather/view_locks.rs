@@ -60,7 +60,7 @@ impl Planner<'_> {
 
     /// True if a server may raise error 1443. A gathered view is a separate table, which would hide that
     /// error.
-    fn may_raise_1443(self, a: &Analysis<'_>, targets: &[Arc<Table>]) -> bool {
+    fn may_raise_1443(self, analysis: &Analysis<'_>, targets: &[Arc<Table>]) -> bool {
         let is_in_subquery = |i: &TableInstance| {
             let Some(view) = i.table().filter(|t| t.is_view()) else {
                 return false;
@@ -70,7 +70,7 @@ impl Planner<'_> {
                 && !views::is_materialized(self.ctx, view)
                 && (i.block != 0 || !views::is_mergeable(self.ctx, view))
         };
-        let rejects = !self.ctx.flavor.mariadb || is_multi_table_delete(a);
-        rejects && a.instances.iter().any(is_in_subquery)
+        let rejects = !self.ctx.flavor.mariadb || is_multi_table_delete(analysis);
+        rejects && analysis.instances.iter().any(is_in_subquery)
     }
 }

@@ -88,20 +88,20 @@ impl Planner<'_> {
     }
 
     /// The loss that matters for a column that is used in a computation rather than just returned.
-    fn computes_with(self, a: &Analysis<'_>, selected: ResultUse) -> Option<TypeLoss> {
-        let tables = a.instances.iter().map(|i| i.table());
+    fn computes_with(self, analysis: &Analysis<'_>, selected: ResultUse) -> Option<TypeLoss> {
+        let tables = analysis.instances.iter().map(|i| i.table());
         let lossy_columns: Vec<LossyColumns<'_>> = tables
             .map(|t| t.map_or(Vec::new(), |t| self.lossy_columns(t)))
             .collect();
         let uses = LossChecker {
             planner: self,
-            a,
+            a: analysis,
             selected,
             lossy_columns,
         };
-        let mut blocks = a.blocks.iter();
+        let mut blocks = analysis.blocks.iter();
         let in_blocks = blocks.find_map(|b| uses.by_name(b).or_else(|| uses.by_star(b)));
-        in_blocks.or_else(|| a.queries.iter().find_map(|q| uses.in_order(q)))
+        in_blocks.or_else(|| analysis.queries.iter().find_map(|q| uses.in_order(q)))
     }
 }
 
@@ -116,10 +116,10 @@ struct LossChecker<'a, 'b> {
 
 impl LossChecker<'_, '_> {
     /// The instance and the loss of a column, or of the select item that it refers to.
-    fn column(&self, b: &Block<'_>, c: &ColumnRef<'_>) -> Option<(usize, TypeLoss)> {
-        let c = match c.binding {
-            Binding::Item(n) => b.value(n)?.plain_column()?,
-            _ => c,
+    fn column(&self, block: &Block<'_>, column_ref: &ColumnRef<'_>) -> Option<(usize, TypeLoss)> {
+        let c = match column_ref.binding {
+            Binding::Item(n) => block.value(n)?.plain_column()?,
+            _ => column_ref,
         };
         let i = c.instance()?;
         let name = &c.name.last()?.value;
@@ -130,8 +130,8 @@ impl LossChecker<'_, '_> {
     }
 
     /// True if a block can safely select a lossy column unchanged.
-    fn may_select(&self, b: &Block<'_>, instance: usize, lost: TypeLoss) -> bool {
-        let query = b.query.map(|q| &self.a.queries[q]);
+    fn may_select(&self, block: &Block<'_>, instance: usize, lost: TypeLoss) -> bool {
+        let query = block.query.map(|q| &self.a.queries[q]);
         let Some(query) = query.filter(|q| q.position == QueryPosition::Statement) else {
             return false;
         };
@@ -146,9 +146,9 @@ impl LossChecker<'_, '_> {
             || view.is_some_and(|v| views::is_materialized(self.planner.ctx, v))
     }
 
-    fn by_name(&self, b: &Block<'_>) -> Option<TypeLoss> {
-        b.expressions().into_iter().find_map(|p| {
-            let mut items = (0..b.items.len()).filter_map(|n| b.value(n));
+    fn by_name(&self, block: &Block<'_>) -> Option<TypeLoss> {
+        block.expressions().into_iter().find_map(|p| {
+            let mut items = (0..block.items.len()).filter_map(|n| block.value(n));
             let is_item = p.plain_column().is_some() && items.any(|i| std::ptr::eq(i, p));
             // HAVING and GROUP BY see the selected value.
             let own = |c: &&ColumnRef<'_>| !matches!(c.binding, Binding::Item(_));
@@ -156,31 +156,31 @@ impl LossChecker<'_, '_> {
                 .columns
                 .iter()
                 .filter(own)
-                .filter_map(|c| self.column(b, c));
-            let needed = used.find(|(i, lost)| !(is_item && self.may_select(b, *i, *lost)));
+                .filter_map(|c| self.column(block, c));
+            let needed = used.find(|(i, lost)| !(is_item && self.may_select(block, *i, *lost)));
             needed.map(|(_, lost)| lost)
         })
     }
 
-    fn by_star(&self, b: &Block<'_>) -> Option<TypeLoss> {
-        let mut items = b.items.iter();
-        if items.all(|i| i.value().is_some()) || self.a.is_under_exists(b) {
+    fn by_star(&self, block: &Block<'_>) -> Option<TypeLoss> {
+        let mut items = block.items.iter();
+        if items.all(|i| i.value().is_some()) || self.a.is_under_exists(block) {
             return None;
         }
-        b.instances.iter().find_map(|i| {
+        block.instances.iter().find_map(|i| {
             let mut lossy_columns = self.lossy_columns[*i].iter().map(|(_, lost)| *lost);
-            lossy_columns.find(|lost| !self.may_select(b, *i, *lost))
+            lossy_columns.find(|lost| !self.may_select(block, *i, *lost))
         })
     }
 
     /// Checks ORDER BY. A server sorts a DECIMAL by its displayed digits, but evaluates expressions with all
     /// of them.
-    fn in_order(&self, q: &Query<'_>) -> Option<TypeLoss> {
-        let Body::Block(b) = q.body else {
+    fn in_order(&self, query: &Query<'_>) -> Option<TypeLoss> {
+        let Body::Block(b) = query.body else {
             return None;
         };
         let b = &self.a.blocks[b];
-        q.order_by.iter().find_map(|o| {
+        query.order_by.iter().find_map(|o| {
             let p: &AnalyzedExpr<'_> = &o.value;
             let used = p.columns.iter().filter_map(|c| self.column(b, c));
             let mut used = used.filter(|(i, _)| {

@@ -17,16 +17,16 @@ impl Planner<'_> {
     /// The rows that `view` needs of each base table; `None` if it needs all.
     pub(super) fn uses_through_view(
         self,
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         view: &Table,
     ) -> Option<BTreeMap<TableId, TableUses>> {
-        let [instance] = a.instances_of(view.id)[..] else {
+        let [instance] = analysis.instances_of(view.id)[..] else {
             return None;
         };
-        if !a.is_exactly_analyzed() || self.flags.locking || self.locks_through_views() {
+        if !analysis.is_exactly_analyzed() || self.flags.locking || self.locks_through_views() {
             return None;
         }
-        let predicates = a.pushdown_predicates(instance);
+        let predicates = analysis.pushdown_predicates(instance);
         views::analyzed(self.ctx, &view.definition, |inner| {
             let pushed = Vec::from_iter(
                 predicates

@@ -50,13 +50,14 @@ pub(super) struct JoinGraph<'s, 'a> {
 impl<'s, 'a> JoinGraph<'s, 'a> {
     /// `None` unless the block has only inner and left joins of base tables, and its conditions between
     /// fragments are key equalities.
-    pub(super) fn of(a: &'s Analysis<'a>, block: &'s Block<'a>) -> Option<Self> {
+    pub(super) fn of(analysis: &'s Analysis<'a>, block: &'s Block<'a>) -> Option<Self> {
         let mut tables = Vec::new();
         let mut conditions = Vec::from_iter(&block.conditions);
         for item in &block.from {
             flatten(item, &mut tables, &mut conditions)?;
         }
-        let is_base = |i: &TableInstanceId| a.instances[*i].table().is_some_and(|t| !t.is_view());
+        let is_base =
+            |i: &TableInstanceId| analysis.instances[*i].table().is_some_and(|t| !t.is_view());
         if tables.len() > TABLES_MAX || !block.instances.iter().all(is_base) {
             return None;
         }
@@ -70,23 +71,23 @@ impl<'s, 'a> JoinGraph<'s, 'a> {
         let (inner, nullable): (Vec<_>, Vec<_>) =
             tables.into_iter().partition(|(_, on)| on.is_none());
         let mut graph = Self {
-            fragments: colocated_sets(a, inner.into_iter().map(|(i, _)| i), &conditions),
+            fragments: colocated_sets(analysis, inner.into_iter().map(|(i, _)| i), &conditions),
             equalities: Vec::new(),
             subqueries: Vec::new(),
         };
         for (i, on) in nullable {
-            graph.add_nullable(a, i, on?)?;
+            graph.add_nullable(analysis, i, on?)?;
         }
         conditions
             .into_iter()
-            .try_for_each(|c| graph.add_condition(a, c))?;
+            .try_for_each(|c| graph.add_condition(analysis, c))?;
         Some(graph)
     }
 
     fn add_nullable(
         &mut self,
-        a: &'s Analysis<'a>,
-        i: TableInstanceId,
+        analysis: &'s Analysis<'a>,
+        id: TableInstanceId,
         on: Conditions<'s, 'a>,
     ) -> Option<()> {
         let can_join = |f: &&mut Fragment<'_, '_>| {
@@ -95,20 +96,22 @@ impl<'s, 'a> JoinGraph<'s, 'a> {
                 && on.iter().all(|c| {
                     c.instances
                         .iter()
-                        .all(|used| *used == i || own.contains(used))
+                        .all(|used| *used == id || own.contains(used))
                 })
-                && is_colocated(a, &own, i, &on)
+                && is_colocated(analysis, &own, id, &on)
         };
         if let Some(fragment) = self.fragments.iter_mut().find(can_join) {
-            fragment.tables.push((i, Some(on)));
+            fragment.tables.push((id, Some(on)));
             return Some(());
         }
         let (conditions, others): (Vec<_>, Vec<_>) = on
             .into_iter()
-            .partition(|c| c.instances.iter().all(|used| *used == i));
-        let keys = others.into_iter().map(|c| a.key_equality(c)?.towards(&[i]));
+            .partition(|c| c.instances.iter().all(|used| *used == id));
+        let keys = others
+            .into_iter()
+            .map(|c| analysis.key_equality(c)?.towards(&[id]));
         self.fragments.push(Fragment {
-            tables: vec![(i, None)],
+            tables: vec![(id, None)],
             conditions,
             outer_keys: Some(keys.collect::<Option<Vec<_>>>().filter(|k| !k.is_empty())?),
         });
@@ -117,28 +120,31 @@ impl<'s, 'a> JoinGraph<'s, 'a> {
 
     fn add_condition(
         &mut self,
-        a: &'s Analysis<'a>,
+        analysis: &'s Analysis<'a>,
         condition: &'s AnalyzedExpr<'a>,
     ) -> Option<()> {
-        if let Some(join) = a.subquery_join(condition).filter(|j| is_plain_join(a, j)) {
+        if let Some(join) = analysis
+            .subquery_join(condition)
+            .filter(|j| is_plain_join(analysis, j))
+        {
             self.subqueries.push(join);
             return Some(());
         }
         let mut inner = self.fragments.iter_mut().filter(|f| f.outer_keys.is_none());
         match inner.find(|f| f.covers(condition)) {
             Some(fragment) => fragment.conditions.push(condition),
-            None => self.equalities.push(a.key_equality(condition)?),
+            None => self.equalities.push(analysis.key_equality(condition)?),
         }
         Some(())
     }
 }
 
 /// True if a subquery only tests for a row with equal keys. NOT IN also depends on NULLs.
-fn is_plain_join(a: &Analysis<'_>, join: &SubqueryJoin<'_, '_>) -> bool {
+fn is_plain_join(analysis: &Analysis<'_>, join: &SubqueryJoin<'_, '_>) -> bool {
     let has_no_null = |key: &KeyEquality<'_>| {
         [key.outer, key.inner]
             .iter()
-            .all(|c| !c.definition.nullable && !a.is_on_nullable_side(c.instance))
+            .all(|c| !c.definition.nullable && !analysis.is_on_nullable_side(c.instance))
     };
     match join.form {
         SubqueryForm::Exists => true,
@@ -176,18 +182,18 @@ fn flatten<'s, 'a>(
 /// Groups inner-joined tables into co-located sets. Reference tables go last, so that they join a set
 /// instead of starting one.
 fn colocated_sets<'s, 'a>(
-    a: &Analysis<'a>,
+    analysis: &Analysis<'a>,
     tables: impl Iterator<Item = TableInstanceId>,
     conditions: &[&AnalyzedExpr<'a>],
 ) -> Vec<Fragment<'s, 'a>> {
     let mut pending = Vec::from_iter(tables);
-    pending.sort_by_key(|i| a.instances[*i].placement() == Some(&Placement::Reference));
+    pending.sort_by_key(|i| analysis.instances[*i].placement() == Some(&Placement::Reference));
     let mut fragments = Vec::new();
     while !pending.is_empty() {
         let mut set = vec![pending.remove(0)];
         while let Some(at) = pending
             .iter()
-            .position(|i| is_colocated(a, &set, *i, conditions))
+            .position(|i| is_colocated(analysis, &set, *i, conditions))
         {
             set.push(pending.remove(at));
         }
@@ -200,20 +206,20 @@ fn colocated_sets<'s, 'a>(
     fragments
 }
 
-/// True if `conditions` join table `i` to a table of `set`, such that the joined rows are on one shard.
+/// True if `conditions` join table `id` to a table of `set`, such that the joined rows are on one shard.
 fn is_colocated<'a>(
-    a: &Analysis<'a>,
+    analysis: &Analysis<'a>,
     set: &[TableInstanceId],
-    i: TableInstanceId,
+    id: TableInstanceId,
     conditions: &[&AnalyzedExpr<'a>],
 ) -> bool {
     let keys = conditions
         .iter()
-        .filter_map(|c| a.key_equality(c)?.towards(&[i]));
+        .filter_map(|c| analysis.key_equality(c)?.towards(&[id]));
     let keys = Vec::from_iter(keys.filter(|key| set.contains(&key.outer.instance)));
     let is_joined_to = |other: &TableInstanceId| {
-        let own = &a.instances[i];
-        let other_table = &a.instances[*other];
+        let own = &analysis.instances[id];
+        let other_table = &analysis.instances[*other];
         match (own.placement(), other_table.placement()) {
             (Some(Placement::Reference), _) => true,
             (Some(Placement::Single(x)), Some(Placement::Single(y))) => x == y,
@@ -232,9 +238,9 @@ fn is_colocated<'a>(
     };
     // The target of a write is read alone, because a locking clause applies to all tables of its SELECT.
     let is_written = |i: &TableInstanceId| {
-        let instance = &a.instances[*i];
-        let block = &a.blocks[instance.block];
+        let instance = &analysis.instances[*i];
+        let block = &analysis.blocks[instance.block];
         block.query.is_none() && may_change(block, instance)
     };
-    !set.iter().chain([&i]).any(is_written) && !keys.is_empty() && set.iter().any(is_joined_to)
+    !set.iter().chain([&id]).any(is_written) && !keys.is_empty() && set.iter().any(is_joined_to)
 }

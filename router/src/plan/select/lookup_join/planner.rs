@@ -36,25 +36,31 @@ struct JoinPlanner<'s, 'a> {
 
 impl Planner<'_> {
     /// Plans a lookup join, if the statement is a join without grouping whose driver promises few rows.
-    pub(in crate::plan::select) fn lookup_join(self, a: &Analysis<'_>) -> Option<LookupJoin> {
-        let query = a.queries.first()?;
-        let block = a.block_of(0)?;
+    pub(in crate::plan::select) fn lookup_join(
+        self,
+        analysis: &Analysis<'_>,
+    ) -> Option<LookupJoin> {
+        let query = analysis.queries.first()?;
+        let block = analysis.block_of(0)?;
         let is_ungrouped =
             block.group_by.is_empty() && block.having.is_empty() && block.windows.is_empty();
         let mut expressions = block.expressions().into_iter().chain(query.expressions());
         if !is_ungrouped
             || block.is_distinct()
-            || a.combines_rows(block)
+            || analysis.combines_rows(block)
             || !query.ctes.is_empty()
             || expressions.any(|e| e.has_unresolved || e.reads_variables)
         {
             return None;
         }
-        let limit =
-            MergePlanner::of_block(a, a.instances[*block.instances.first()?].block)?.limit(true)?;
-        let mut graph = JoinGraph::of(a, block)?;
+        let limit = MergePlanner::of_block(
+            analysis,
+            analysis.instances[*block.instances.first()?].block,
+        )?
+        .limit(true)?;
+        let mut graph = JoinGraph::of(analysis, block)?;
         let mut planner = JoinPlanner {
-            a,
+            a: analysis,
             block,
             order_by: &query.order_by,
             has_limit: query.limit.is_some(),
@@ -88,21 +94,22 @@ impl LookupJoin {
     /// Plans the join that locks the rows of an UPDATE or DELETE, and returns `width` `items` of its
     /// `target`. It may return a row more than once, so a subquery can be its driver.
     pub(in crate::plan) fn for_write(
-        a: &Analysis<'_>,
+        analysis: &Analysis<'_>,
         target: TableInstanceId,
         items: &str,
         width: usize,
     ) -> Option<Self> {
-        let block = a.blocks.first()?;
-        let mut graph = JoinGraph::of(a, block)?;
-        let mut conditions = a.blocks.iter().flat_map(Block::source_conditions);
+        let block = analysis.blocks.first()?;
+        let mut graph = JoinGraph::of(analysis, block)?;
+        let mut conditions = analysis.blocks.iter().flat_map(Block::source_conditions);
         // Any other subquery would be read without locks.
-        if graph.subqueries.len() != a.queries.len() || conditions.any(|c| c.has_unresolved) {
+        if graph.subqueries.len() != analysis.queries.len() || conditions.any(|c| c.has_unresolved)
+        {
             return None;
         }
         let subquery_limits = graph.subqueries.iter().filter_map(|s| s.limit).collect();
         let mut planner = JoinPlanner {
-            a,
+            a: analysis,
             block,
             order_by: &[],
             has_limit: false,
@@ -112,7 +119,7 @@ impl LookupJoin {
             planner.add_fragment(&graph.fragments.remove(driver), InputRole::Driver, &[])?;
         } else {
             let is_selective = |s: &SubqueryJoin<'_, '_>| {
-                !s.is_negated && a.selectivity(&s.filters) > Selectivity::AllRows
+                !s.is_negated && analysis.selectivity(&s.filters) > Selectivity::AllRows
             };
             let mut driver = graph
                 .subqueries

@@ -44,9 +44,13 @@ fn compares_directly(by: &Comparison) -> bool {
 
 impl<'s, 'a> MergePlanner<'s, 'a> {
     /// How the values of a multi-row expression compare; `None` for other expressions, or if uncertain.
-    pub(super) fn computed(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<Comparison> {
+    pub(super) fn computed(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        expr: &Expr,
+    ) -> Option<Comparison> {
         self.a.shard_local?;
-        match e {
+        match expr {
             Expr::Nested(e) => self.computed(expression, e),
             Expr::Function(f) if f.over.is_some() || self.has_whole_groups => {
                 self.of_rows(expression, f)
@@ -62,7 +66,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 self.of_inner(only).filter(compares_directly)
             }
             Expr::Identifier(_) | Expr::CompoundIdentifier(_) => {
-                self.of_inner(self.inner(expression, e)?)
+                self.of_inner(self.inner(expression, expr)?)
             }
             _ => None,
         }
@@ -97,13 +101,13 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         self.of_inner(inner) == Some(Comparison::Value)
     }
 
-    fn of_rows(&self, expression: &AnalyzedExpr<'a>, f: &Function) -> Option<Comparison> {
-        let name = f.name.to_string();
+    fn of_rows(&self, expression: &AnalyzedExpr<'a>, function: &Function) -> Option<Comparison> {
+        let name = function.name.to_string();
         let is = |list: &[&str]| list.iter().any(|n| name.eq_ignore_ascii_case(n));
         if is(&NUMERIC_FUNCTIONS) {
             return Some(Comparison::Value);
         }
-        match arguments(f, &ROW_VALUE_FUNCTIONS)?[..] {
+        match arguments(function, &ROW_VALUE_FUNCTIONS)?[..] {
             [e] => self.compares(expression, e).filter(compares_directly),
             _ => None,
         }

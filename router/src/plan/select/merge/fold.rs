@@ -62,11 +62,11 @@ struct Wrapped<'e> {
 }
 
 impl<'s, 'a> MergePlanner<'s, 'a> {
-    /// Plans the fold of `e` if it is an order-dependent aggregate; `item` is its index in the select list.
+    /// Plans the fold of `expr` if it is an order-dependent aggregate; `item` is its index in the select list.
     pub(super) fn folded(
         &mut self,
         expression: &AnalyzedExpr<'a>,
-        e: &Expr,
+        expr: &Expr,
         item: Option<usize>,
     ) -> Option<Combine> {
         let properties = ExprProperties {
@@ -79,7 +79,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             return None;
         }
         let call = self.only_aggregate(expression)?;
-        let wrapped = self.wrapped(call, e)?;
+        let wrapped = self.wrapped(call, expr)?;
         let (combine, order) = if call.name.eq_ignore_ascii_case("GROUP_CONCAT") {
             self.folded_concat(expression, call, &wrapped, item?)?
         } else {
@@ -98,8 +98,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// Finds `call` inside ROUND, COALESCE and IFNULL with literal arguments. If an aggregate is NULL, it is
     /// also NULL for each of its rows, so the shards supply the replacement value.
-    fn wrapped<'e>(&self, call: &Call, e: &'e Expr) -> Option<Wrapped<'e>> {
-        let f = match e {
+    fn wrapped<'e>(&self, call: &Call, expr: &'e Expr) -> Option<Wrapped<'e>> {
+        let f = match expr {
             Expr::Nested(e) => return self.wrapped(call, e),
             Expr::Function(f) => f,
             _ => return None,

@@ -283,16 +283,16 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         x.name.is_name(&y.name) && simple(a, f) && simple(b, g) && columns(a) == columns(b)
     }
 
-    /// The call and its argument (`None` for `*`), if `e` is the only aggregate in `expression`.
+    /// The call and its argument (`None` for `*`), if `expr` is the only aggregate in `expression`.
     pub(super) fn aggregate<'p>(
         &self,
         expression: &AnalyzedExpr<'_>,
-        mut e: &'p Expr,
+        mut expr: &'p Expr,
     ) -> Option<(&'s Call, Option<&'p Expr>)> {
-        while let Expr::Nested(inner) = e {
-            e = inner;
+        while let Expr::Nested(inner) = expr {
+            expr = inner;
         }
-        let found = self.aggregate_call(expression, e);
+        let found = self.aggregate_call(expression, expr);
         found.filter(|(call, _)| !call.is_distinct)
     }
 
@@ -300,9 +300,9 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn aggregate_call<'p>(
         &self,
         expression: &AnalyzedExpr<'_>,
-        e: &'p Expr,
+        expr: &'p Expr,
     ) -> Option<(&'s Call, Option<&'p Expr>)> {
-        let Expr::Function(f) = e else {
+        let Expr::Function(f) = expr else {
             return None;
         };
         let only = self.only_aggregate(expression)?;

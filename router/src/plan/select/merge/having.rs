@@ -32,30 +32,30 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         all.collect()
     }
 
-    /// The column that holds the numeric aggregate `e` of a merged group.
+    /// The column that holds the numeric aggregate `expr` of a merged group.
     fn number(
         &mut self,
         expression: &'s AnalyzedExpr<'a>,
-        e: &Expr,
+        expr: &Expr,
         columns: &[Combine],
     ) -> Option<ColumnAt> {
-        if let (Expr::Identifier(_), [only]) = (e, expression.columns.as_slice())
+        if let (Expr::Identifier(_), [only]) = (expr, expression.columns.as_slice())
             && let Binding::Item(n) = only.binding
         {
             let combine = columns.get(n)?;
             let exact = combine.is_number() && !matches!(combine, Combine::Average { .. });
             return exact.then_some(ColumnAt::Visible(n));
         }
-        Some(self.added_number(expression, e)?.at)
+        Some(self.added_number(expression, expr)?.at)
     }
 
     /// Adds a hidden column for a count, sum or variance that is not in the select list.
     pub(super) fn added_number(
         &mut self,
         expression: &'s AnalyzedExpr<'a>,
-        e: &Expr,
+        expr: &Expr,
     ) -> Option<SortKey> {
-        let (call, argument) = self.aggregate(expression, e)?;
+        let (call, argument) = self.aggregate(expression, expr)?;
         let name = call.name.trim_matches('`').to_ascii_uppercase();
         let quiet = argument.is_none_or(|e| self.is_quiet(expression, e));
         let certain = expression.queries.is_empty()
@@ -66,7 +66,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         if self.has_params(place) {
             return None;
         }
-        let folded = self.folded(expression, e, None);
+        let folded = self.folded(expression, expr, None);
         let combine = folded.or(sums.then_some(Combine::Sum))?;
         let key = self.add_sort_value(Comparison::Value, place);
         if !self.added.iter().any(|(known, _)| *known == key.at) {

@@ -39,14 +39,17 @@ pub struct SortedColumn {
 
 impl Planner<'_> {
     /// Extracts the clauses of a plain single-table SELECT without subqueries.
-    pub(super) fn locked_clauses(self, a: &Analysis<'_>) -> Option<LockedClauses> {
-        let ([block], [instance], [query]) = (&a.blocks[..], &a.instances[..], &a.queries[..])
-        else {
+    pub(super) fn locked_clauses(self, analysis: &Analysis<'_>) -> Option<LockedClauses> {
+        let ([block], [instance], [query]) = (
+            &analysis.blocks[..],
+            &analysis.instances[..],
+            &analysis.queries[..],
+        ) else {
             return None;
         };
         let is_plain = block.group_by.is_empty() && block.having.is_empty() && !block.is_distinct();
         // A SET STATEMENT prefix would be lost.
-        if !is_plain || a.combines_rows(block) || block.tokens()?.start > 0 {
+        if !is_plain || analysis.combines_rows(block) || block.tokens()?.start > 0 {
             return None;
         }
         let table = instance.table().filter(|t| !t.is_view())?;
@@ -54,7 +57,7 @@ impl Planner<'_> {
         let (literals, sorted) = if self.flags.skips_locked {
             (KeyLiterals::of_primary_key(alias, &table.definition)?, None)
         } else {
-            let (literals, sorted) = sorted_column(a, block, alias, &table.definition)?;
+            let (literals, sorted) = sorted_column(analysis, block, alias, &table.definition)?;
             (literals, Some(sorted))
         };
         let mut name = quote_qualified(&table.name.database, &table.name.table);
@@ -74,25 +77,25 @@ impl Planner<'_> {
 
     /// True if only the final clause locks, and another connection can run the query without observable
     /// effects.
-    pub(super) fn can_probe_first(self, a: &Analysis<'_>) -> bool {
+    pub(super) fn can_probe_first(self, analysis: &Analysis<'_>) -> bool {
         let t = self.flags;
         let is_quiet = t.changes_nothing && !t.reads_user_variables && !t.may_block;
         // That connection has a different isolation level and autocommit setting.
-        let is_quiet = is_quiet && a.tokens.iter().all(|t| t.kind != TokenKind::SysVar);
+        let is_quiet = is_quiet && analysis.tokens.iter().all(|t| t.kind != TokenKind::SysVar);
         t.locking
             && is_quiet
             && !t.calc_found_rows
-            && !StatementFlags::of(self.text, a.tokens).locking
+            && !StatementFlags::of(self.text, analysis.tokens).locking
     }
 }
 
 fn sorted_column(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     block: &Block<'_>,
     alias: &str,
     definition: &TableDefinition,
 ) -> Option<(KeyLiterals, SortedColumn)> {
-    let [item] = &a.queries.first()?.order_by[..] else {
+    let [item] = &analysis.queries.first()?.order_by[..] else {
         return None;
     };
     let mut named = item.value.plain_column()?;

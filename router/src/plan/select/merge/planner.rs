@@ -40,51 +40,58 @@ pub(in crate::plan::select) struct MergePlanner<'s, 'a> {
 
 impl<'s, 'a> MergePlanner<'s, 'a> {
     /// `None` if the query has a feature that no merge supports.
-    pub(super) fn new(a: &'s Analysis<'a>) -> Option<Self> {
-        let query = a.queries.first()?;
+    pub(super) fn new(analysis: &'s Analysis<'a>) -> Option<Self> {
+        let query = analysis.queries.first()?;
         let Body::Block(id) = query.body else {
             return None;
         };
-        let has_windows = a
+        let has_windows = analysis
             .calls
             .iter()
             .any(|c| c.combines_rows() && !c.is_aggregate());
-        let is_of_shards = a.shard_local.is_some() || query.ctes.is_empty() && !has_windows;
-        Self::of_block(a, id)
-            .filter(|p| is_of_shards && !p.block.has_rollup && Self::is_supported(a))
+        let is_of_shards = analysis.shard_local.is_some() || query.ctes.is_empty() && !has_windows;
+        Self::of_block(analysis, id)
+            .filter(|p| is_of_shards && !p.block.has_rollup && Self::is_supported(analysis))
     }
 
     /// True if the statement is fully analyzed, and each of its functions returns the same result on every
     /// server.
-    fn is_supported(a: &Analysis<'_>) -> bool {
+    fn is_supported(analysis: &Analysis<'_>) -> bool {
         let is_steady = |f: BuiltIn| !f.effects.counter && !f.effects.random;
-        a.doubt.is_none()
-            && a.is_understood
-            && !a.has_unknown_syntax
-            && !a.blocks.iter().any(|b| b.has_outer_aggregate)
-            && a.calls.iter().all(|c| c.function.is_some_and(is_steady))
+        analysis.doubt.is_none()
+            && analysis.is_understood
+            && !analysis.has_unknown_syntax
+            && !analysis.blocks.iter().any(|b| b.has_outer_aggregate)
+            && analysis
+                .calls
+                .iter()
+                .all(|c| c.function.is_some_and(is_steady))
     }
 
     /// Like `is_supported`, and each SELECT can be planned separately: a server may apply an ORDER BY that
     /// follows parentheses to the SELECT inside them.
-    pub(in crate::plan::select) fn are_blocks_supported(a: &Analysis<'_>) -> bool {
+    pub(in crate::plan::select) fn are_blocks_supported(analysis: &Analysis<'_>) -> bool {
         let is_plain = |p: &AnalyzedExpr<'_>| p.calls.is_empty() && p.queries.is_empty();
-        let mut others = a
+        let mut others = analysis
             .queries
             .iter()
             .filter(|q| !matches!(q.body, Body::Block(_)));
-        Self::is_supported(a) && others.all(|q| q.expressions().into_iter().all(is_plain))
+        Self::is_supported(analysis) && others.all(|q| q.expressions().into_iter().all(is_plain))
     }
 
     /// Starts planning one SELECT of a statement.
-    pub(in crate::plan::select) fn of_block(a: &'s Analysis<'a>, id: BlockId) -> Option<Self> {
-        let block = &a.blocks[id];
-        let (BlockKind::Select(select), query) = (block.kind, &a.queries[block.query?]) else {
+    pub(in crate::plan::select) fn of_block(
+        analysis: &'s Analysis<'a>,
+        id: BlockId,
+    ) -> Option<Self> {
+        let block = &analysis.blocks[id];
+        let (BlockKind::Select(select), query) = (block.kind, &analysis.queries[block.query?])
+        else {
             return None;
         };
         let plain = query.ast.fetch.is_none() && select.into.is_none();
         plain.then_some(Self {
-            a,
+            a: analysis,
             query,
             block,
             hidden: Vec::new(),
@@ -337,13 +344,19 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         self.compares(expression, expression.expr)
     }
 
-    /// How the values of subexpression `e` compare.
-    pub(super) fn compares(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<Comparison> {
-        if self.inner(expression, e).is_some() {
-            return self.computed(expression, e);
+    /// How the values of subexpression `expr` compare.
+    pub(super) fn compares(
+        &self,
+        expression: &AnalyzedExpr<'a>,
+        expr: &Expr,
+    ) -> Option<Comparison> {
+        if self.inner(expression, expr).is_some() {
+            return self.computed(expression, expr);
         }
-        let formatted = self.date_format(expression, e).map(Comparison::Formatted);
-        formatted.or_else(|| comparison(e, &|name| self.definition(expression, name)))
+        let formatted = self
+            .date_format(expression, expr)
+            .map(Comparison::Formatted);
+        formatted.or_else(|| comparison(expr, &|name| self.definition(expression, name)))
     }
 
     /// True if `expression` uses strings that may exceed `max_sort_length`; equal values may then not be

@@ -9,11 +9,11 @@ use crate::parse::value_source::ValueSource;
 use sql::TokenKind;
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
 
-/// The arguments of `f`, if it calls one of the functions in `names`.
-pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
-    let name = f.name.to_string();
+/// The arguments of `function`, if it calls one of the functions in `names`.
+pub(super) fn arguments<'e>(function: &'e Function, names: &[&str]) -> Option<Vec<&'e Expr>> {
+    let name = function.name.to_string();
     let is_it = names.iter().any(|n| name.eq_ignore_ascii_case(n));
-    let (FunctionArguments::List(list), true) = (&f.args, is_it) else {
+    let (FunctionArguments::List(list), true) = (&function.args, is_it) else {
         return None;
     };
     let plain = |argument: &'e FunctionArg| match argument {
@@ -24,8 +24,8 @@ pub(super) fn arguments<'e>(f: &'e Function, names: &[&str]) -> Option<Vec<&'e E
 }
 
 /// The alternatives of a conditional expression such as CASE, IF or COALESCE.
-pub(super) fn choices(e: &Expr) -> Option<Vec<&Expr>> {
-    match e {
+pub(super) fn choices(expr: &Expr) -> Option<Vec<&Expr>> {
+    match expr {
         Expr::Nested(e) => Some(vec![e]),
         Expr::Case {
             conditions,
@@ -61,9 +61,9 @@ impl<'a> MergePlanner<'_, 'a> {
         Some(self.add_sort_value(Comparison::Computed, tokens))
     }
 
-    /// True if `e` should be numeric or temporal; the result metadata confirms it at execution.
-    fn is_value(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> bool {
-        match (e, choices(e)) {
+    /// True if `expr` should be numeric or temporal; the result metadata confirms it at execution.
+    fn is_value(&self, expression: &AnalyzedExpr<'a>, expr: &Expr) -> bool {
+        match (expr, choices(expr)) {
             (Expr::Value(v), _) => {
                 matches!(
                     v.value,
@@ -71,13 +71,13 @@ impl<'a> MergePlanner<'_, 'a> {
                 )
             }
             (_, Some(all)) => all.into_iter().all(|e| self.is_value(expression, e)),
-            (_, None) => self.compares(expression, e) == Some(Comparison::Value),
+            (_, None) => self.compares(expression, expr) == Some(Comparison::Value),
         }
     }
 
-    /// The token of the format, if `e` is DATE_FORMAT of a date column.
-    pub(super) fn date_format(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<u32> {
-        let Expr::Function(f) = e else { return None };
+    /// The token of the format, if `expr` is DATE_FORMAT of a date column.
+    pub(super) fn date_format(&self, expression: &AnalyzedExpr<'a>, expr: &Expr) -> Option<u32> {
+        let Expr::Function(f) = expr else { return None };
         let [date, format] = arguments(f, &["DATE_FORMAT"])?[..] else {
             return None;
         };

@@ -9,17 +9,17 @@ use crate::analyze::comparison::Comparison;
 use catalog::SameName;
 
 /// Plans the merge of a UNION ALL.
-pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
-    let query = a.queries.first()?;
-    let is_union = matches!(query.body, Body::Set { .. }) && a.shard_local.is_some();
-    if !is_union || query.ast.fetch.is_some() || !MergePlanner::are_blocks_supported(a) {
+pub(super) fn merge(analysis: &Analysis<'_>) -> Option<Merge> {
+    let query = analysis.queries.first()?;
+    let is_union = matches!(query.body, Body::Set { .. }) && analysis.shard_local.is_some();
+    if !is_union || query.ast.fetch.is_some() || !MergePlanner::are_blocks_supported(analysis) {
         return None;
     }
     let mut blocks = Vec::new();
-    add_blocks(a, &query.body, &mut blocks)?;
+    add_blocks(analysis, &query.body, &mut blocks)?;
     let parts = blocks
         .into_iter()
-        .map(|b| MergePlanner::of_block(a, b).filter(|p| !p.block.has_rollup));
+        .map(|b| MergePlanner::of_block(analysis, b).filter(|p| !p.block.has_rollup));
     let mut parts: Vec<MergePlanner<'_, '_>> = parts.collect::<Option<_>>()?;
     let last_items = parts.iter_mut().map(MergePlanner::read_items);
     let last_items: Vec<u32> = last_items.collect::<Option<_>>()?;
@@ -37,13 +37,13 @@ pub(super) fn merge(a: &Analysis<'_>) -> Option<Merge> {
     })
 }
 
-fn add_blocks(a: &Analysis<'_>, body: &Body<'_>, out: &mut Vec<BlockId>) -> Option<()> {
+fn add_blocks(analysis: &Analysis<'_>, body: &Body<'_>, out: &mut Vec<BlockId>) -> Option<()> {
     match body {
         Body::Block(b) => out.push(*b),
-        Body::Query(q) => add_blocks(a, &a.queries[*q].body, out)?,
+        Body::Query(q) => add_blocks(analysis, &analysis.queries[*q].body, out)?,
         Body::Set { left, right, .. } => {
-            add_blocks(a, left, out)?;
-            add_blocks(a, right, out)?;
+            add_blocks(analysis, left, out)?;
+            add_blocks(analysis, right, out)?;
         }
         Body::Rows(_) | Body::Unknown => return None,
     }

@@ -52,27 +52,30 @@ pub(in crate::plan::select) struct PartialPlanner<'s, 'a> {
 
 impl<'s, 'a> PartialPlanner<'s, 'a> {
     /// Plans a grouped SELECT whose FROM and WHERE each shard can evaluate alone.
-    pub(super) fn colocated_block(a: &'s Analysis<'a>, id: BlockId) -> Option<PartialSelect> {
-        Self::block(a, id).filter(|_| a.has_colocated_source(id))
+    pub(super) fn colocated_block(
+        analysis: &'s Analysis<'a>,
+        id: BlockId,
+    ) -> Option<PartialSelect> {
+        Self::block(analysis, id).filter(|_| analysis.has_colocated_source(id))
     }
 
     /// Plans a grouped SELECT that does not depend on the rest of the statement, wherever its rows are.
     pub(in crate::plan::select) fn block(
-        a: &'s Analysis<'a>,
+        analysis: &'s Analysis<'a>,
         id: BlockId,
     ) -> Option<PartialSelect> {
-        let block = &a.blocks[id];
+        let block = &analysis.blocks[id];
         let from = block.clauses?.from?.whole;
         let end = block.clauses?.conditions.map_or(from.end, |c| c.whole.end);
         let tokens = TokenRange::new(from.start, end);
-        let mut planner = Self::new(a, id, Source::Block { tokens, from })?;
+        let mut planner = Self::new(analysis, id, Source::Block { tokens, from })?;
         let is_independent = |e: &&AnalyzedExpr<'_>| {
             e.instances
                 .iter()
                 .all(|i| planner.out.instances.contains(i))
                 && (!e.has_unresolved || block.outer_block.is_none())
         };
-        let inner = a
+        let inner = analysis
             .blocks
             .iter()
             .filter(|b| b.tokens().is_none_or(|t| tokens.holds(t)));
@@ -80,7 +83,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
         let mut expressions = block.source_conditions();
         expressions.extend(inner.flat_map(Block::expressions));
         let is_steady = |e: &AnalyzedExpr<'_>| {
-            !e.reads_variables && !a.properties(e).effects.differs_between_shards()
+            !e.reads_variables && !analysis.properties(e).effects.differs_between_shards()
         };
         // The temporary table is defined without parameter values, so they must not determine its types.
         let mut typed_by_params = inner_items
@@ -90,7 +93,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             .iter()
             .all(|e| is_independent(e) && is_steady(e))
             || typed_by_params.any(|t| planner.values.has_params(t))
-            || a.depends_on_context(tokens)
+            || analysis.depends_on_context(tokens)
         {
             return None;
         }
@@ -106,45 +109,49 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
 
     /// Plans the grouping of one table by the columns that its SELECT joins or groups by. The SELECT must
     /// aggregate only that table, or be a subquery for which duplicates do not matter.
-    pub(super) fn table(a: &'s Analysis<'a>, i: TableInstanceId) -> Option<PartialSelect> {
-        let id = a.instances[i].block;
-        let tokens = a.instances[i].tokens?;
-        let block = &a.blocks[id];
+    pub(super) fn table(
+        analysis: &'s Analysis<'a>,
+        table_instance_id: TableInstanceId,
+    ) -> Option<PartialSelect> {
+        let id = analysis.instances[table_instance_id].block;
+        let tokens = analysis.instances[table_instance_id].tokens?;
+        let block = &analysis.blocks[id];
         // On the nullable side of an outer join, a row that is filtered out would come back as NULLs.
         let is_pushed = |c: &AnalyzedExpr<'_>| {
-            !a.is_on_nullable_side(i)
-                && c.instances == [i]
+            !analysis.is_on_nullable_side(table_instance_id)
+                && c.instances == [table_instance_id]
                 && c.queries.is_empty()
                 && !c.has_unresolved
-                && a.properties(c).is_row_local()
+                && analysis.properties(c).is_row_local()
         };
         let pushed = block.conditions.iter().filter(|c| is_pushed(c));
         let mut conditions: Vec<_> = pushed.map(|c| c.tokens).collect::<Option<_>>()?;
         // These add the conjuncts of ON.
-        for predicate in a.pushdown_predicates(i) {
+        for predicate in analysis.pushdown_predicates(table_instance_id) {
             if predicate.is_row_local && !conditions.contains(&predicate.tokens) {
                 conditions.push(predicate.tokens);
             }
         }
-        let mut planner = Self::new(a, id, Source::Table { tokens, conditions })?;
-        let is_correlated = |q: &Query<'_>| q.outer.contains(&i) || q.has_unresolved;
+        let mut planner = Self::new(analysis, id, Source::Table { tokens, conditions })?;
+        let is_correlated =
+            |q: &Query<'_>| q.outer.contains(&table_instance_id) || q.has_unresolved;
         if block.from.iter().any(FromItem::has_implicit_columns)
-            || a.queries.iter().any(is_correlated)
+            || analysis.queries.iter().any(is_correlated)
         {
             return None;
         }
         let mut joined = block.source_conditions();
         joined.retain(|c| !c.tokens.is_some_and(|t| planner.out.source.holds(t)));
-        if !block.group_by.is_empty() || a.combines_rows(block) {
+        if !block.group_by.is_empty() || analysis.combines_rows(block) {
             planner.add_groups()?;
         } else {
             let query = planner.query;
-            let is_exists = a.is_under_exists(block);
+            let is_exists = analysis.is_under_exists(block);
             let items = (0..block.items.len()).map(|n| block.value(n));
             let has_wildcard = items.clone().any(|item| item.is_none());
             let needs_any_row = is_exists && query.order_by.is_empty() && query.offset.is_none();
             let is_limited = !(query.expressions().is_empty() || needs_any_row);
-            if !a.is_set(query)
+            if !analysis.is_set(query)
                 || is_limited
                 || !block.having.is_empty()
                 || has_wildcard && !is_exists
@@ -156,7 +163,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
         for expression in joined {
             let role = planner.role_in(expression);
             for column in &expression.columns {
-                if column.binding == Binding::Instance(i) {
+                if column.binding == Binding::Instance(table_instance_id) {
                     planner.add_column(column, role)?;
                 }
             }
@@ -166,23 +173,25 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
             .filter(|p| p.columns.iter().any(|c| c.is_joined))
     }
 
-    fn new(a: &'s Analysis<'a>, id: BlockId, source: Source) -> Option<Self> {
-        let values = MergePlanner::of_block(a, id)?;
+    fn new(analysis: &'s Analysis<'a>, id: BlockId, source: Source) -> Option<Self> {
+        let values = MergePlanner::of_block(analysis, id)?;
         let query = values.query;
         let block = values.block;
         let is_inside = |i: &usize| {
-            a.instances[*i]
+            analysis.instances[*i]
                 .tokens
                 .is_some_and(|t| source.tokens().holds(t))
         };
-        let instances = Vec::from_iter((0..a.instances.len()).filter(is_inside));
+        let instances = Vec::from_iter((0..analysis.instances.len()).filter(is_inside));
         let own = Vec::from_iter(block.instances.iter().copied().filter(is_inside));
-        let table = instances.iter().find_map(|i| a.instances[*i].table())?;
+        let table = instances
+            .iter()
+            .find_map(|i| analysis.instances[*i].table())?;
         let out = PartialSelect {
             block: id,
             database: table.name.database.clone(),
             alias: match own[..] {
-                [only] => a.instances[only].label.clone(),
+                [only] => analysis.instances[only].label.clone(),
                 _ => TABLE.to_string(),
             },
             source,
@@ -193,7 +202,7 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
         };
         let is_plain = !block.is_distinct() && !values.has_windows() && block.windows.is_empty();
         is_plain.then_some(Self {
-            a,
+            a: analysis,
             query,
             block,
             values,
@@ -430,14 +439,14 @@ impl<'s, 'a> PartialPlanner<'s, 'a> {
     }
 
     /// True if GROUP BY lists the primary key of an instance.
-    fn is_grouped_by_key(&self, i: TableInstanceId) -> bool {
-        let key = self.a.instances[i]
+    fn is_grouped_by_key(&self, id: TableInstanceId) -> bool {
+        let key = self.a.instances[id]
             .table()
             .map_or(&[][..], |t| tie_breakers(&t.definition));
         !key.is_empty()
             && key
                 .iter()
-                .all(|c| self.is_grouped_by_name(Binding::Instance(i), c))
+                .all(|c| self.is_grouped_by_name(Binding::Instance(id), c))
     }
 
     /// Plans a decomposable aggregate: one that can be computed from its values over subsets of the rows.

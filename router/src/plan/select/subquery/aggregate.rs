@@ -24,16 +24,16 @@ pub(crate) struct AggregateSubquery {
 
 /// Plans subquery `id` of a condition, if a constant of its type is equivalent.
 pub(super) fn plan<'a>(
-    a: &Analysis<'a>,
+    analysis: &Analysis<'a>,
     around: &Block<'a>,
     condition: &AnalyzedExpr<'a>,
     id: QueryId,
 ) -> Option<AggregateSubquery> {
-    let query = &a.queries[id];
+    let query = &analysis.queries[id];
     let Body::Block(b) = query.body else {
         return None;
     };
-    let block = &a.blocks[b];
+    let block = &analysis.blocks[b];
     let whole = query.tokens?;
     let item = block.value(0).filter(|p| p.queries.is_empty())?;
     let is_one_value = block.items.len() == 1
@@ -41,11 +41,11 @@ pub(super) fn plan<'a>(
         && block.having.is_empty()
         && query.ctes.is_empty()
         && query.expressions().is_empty()
-        && a.is_scalar_subquery(query);
-    if !is_one_value || a.local_instances(whole).is_empty() {
+        && analysis.is_scalar_subquery(query);
+    if !is_one_value || analysis.local_instances(whole).is_empty() {
         return None;
     }
-    let part = PartialPlanner::block(a, b).filter(|p| p.columns.is_empty())?;
+    let part = PartialPlanner::block(analysis, b).filter(|p| p.columns.is_empty())?;
     let is_of_bits = part.calls.iter().any(|c| c.function.starts_with("BIT"));
     let is_of_part = |t: TokenRange| part.calls.iter().any(|c| c.whole.holds(t));
     if is_of_bits
@@ -67,7 +67,7 @@ pub(super) fn plan<'a>(
         whole,
         item,
         is_bare: !part.has_average() && is_of_part(item) && compares_subquery(condition),
-        is_temporal: compares_dates(a, around, condition)?,
+        is_temporal: compares_dates(analysis, around, condition)?,
         part,
     })
 }
@@ -87,7 +87,7 @@ fn compares_subquery(condition: &AnalyzedExpr<'_>) -> bool {
 /// True if a condition compares dates, false if numbers. `None` for other types, which may convert a constant
 /// differently from a subquery.
 fn compares_dates(
-    a: &Analysis<'_>,
+    analysis: &Analysis<'_>,
     block: &Block<'_>,
     condition: &AnalyzedExpr<'_>,
 ) -> Option<bool> {
@@ -99,13 +99,17 @@ fn compares_dates(
     }
     let mut found = None;
     for (n, expression) in expressions.into_iter().enumerate() {
-        if expression.has_unresolved || !expression.calls.iter().all(|c| a.calls[*c].is_aggregate())
+        if expression.has_unresolved
+            || !expression
+                .calls
+                .iter()
+                .all(|c| analysis.calls[*c].is_aggregate())
         {
             return None;
         }
         for column in &expression.columns {
             let table = match column.binding {
-                Binding::Instance(i) => a.instances[i].table()?,
+                Binding::Instance(i) => analysis.instances[i].table()?,
                 Binding::Item(_) if n == 0 => continue,
                 _ => return None,
             };

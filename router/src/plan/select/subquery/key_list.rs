@@ -25,19 +25,19 @@ pub(crate) struct KeyListSubquery {
 
 /// Plans a conjunct of `block`'s WHERE, if its subquery promises fewer rows than the block's own conditions.
 pub(super) fn plan<'a>(
-    a: &Analysis<'a>,
+    analysis: &Analysis<'a>,
     block: &Block<'a>,
     condition: &AnalyzedExpr<'a>,
 ) -> Option<KeyListSubquery> {
-    let join = a.subquery_join(condition)?;
+    let join = analysis.subquery_join(condition)?;
     let [key] = join.keys[..] else {
         return None;
     };
-    let own = a.selectivity(&join.block.source_conditions());
+    let own = analysis.selectivity(&join.block.source_conditions());
     let is_selective =
-        own > Selectivity::AllRows && own >= a.selectivity(&block.source_conditions());
+        own > Selectivity::AllRows && own >= analysis.selectivity(&block.source_conditions());
     // Only keys can take the rows of a temporary table to other shards.
-    let has_temporary = temporary_instances(a).next().is_some();
+    let has_temporary = temporary_instances(analysis).next().is_some();
     if !(is_selective || has_temporary) || !block.instances.contains(&key.outer.instance) {
         return None;
     }

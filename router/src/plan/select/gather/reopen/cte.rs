@@ -99,9 +99,9 @@ impl ReopenRewriter<'_, '_> {
     }
 
     /// True if an instance is inside the given CTE.
-    fn is_in(&self, i: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
+    fn is_in(&self, id: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
         let of_with = self.a.queries[q].ctes[n].query;
-        let block = &self.a.blocks[self.a.instances[i].block];
+        let block = &self.a.blocks[self.a.instances[id].block];
         self.a
             .enclosing_queries(block)
             .any(|query| Some(query) == of_with)

@@ -89,9 +89,9 @@ impl<'a> MergePlanner<'_, 'a> {
         Some((Combine::Concat(folded), order))
     }
 
-    /// The name of the column `e`, if servers sort by its entire value.
-    fn sortable(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> Option<String> {
-        let column = self.column(expression, e)?;
+    /// The name of the column `expr`, if servers sort by its entire value.
+    fn sortable(&self, expression: &AnalyzedExpr<'a>, expr: &Expr) -> Option<String> {
+        let column = self.column(expression, expr)?;
         let is_odd = ["text", "blob", "bit"]
             .iter()
             .any(|t| column.base_type().ends_with(t));
