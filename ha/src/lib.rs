@@ -4,10 +4,12 @@
 //! publishes a [`Topology`]. One of them, the failover leader, also acts. What it does next is a function of
 //! the catalog and the latest probes, so any proxy can take over at any point.
 //!
-//! [`observation`], [`diagnosis`] and [`machine`] have no I/O; [`server`] and [`monitor`] are their drivers.
+//! [`observation`], [`diagnosis`], [`failover_candidate`] and [`machine`] have no I/O; [`server`] and
+//! [`monitor`] are their drivers.
 //! `docs/decisions/high-availability.md` explains why no acknowledged commit is lost.
 
 pub mod diagnosis;
+pub mod failover_candidate;
 pub mod machine;
 pub mod monitor;
 pub mod observation;

@@ -11,7 +11,8 @@ mod repair;
 
 pub use action::{NextStep, ServerAction};
 
-use crate::diagnosis::{PrimaryDiagnosis, describe_failure, diagnose_primary, failover_obstacle};
+use crate::diagnosis::{PrimaryDiagnosis, describe_failure, diagnose_primary};
+use crate::failover_candidate::failover_obstacle;
 use crate::observation::ReplicaSet;
 use catalog::InstanceId;
 use catalog::replication::{LeaderStep, PrimaryChangePhase};

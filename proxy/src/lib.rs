@@ -1,6 +1,6 @@
 //! The MySQL proxy between clients and shards.
 //!
-//! Layer 3. There is one worker per core, each with its own runtime, listener, pools and plan cache; a
+//! There is one worker per core, each with its own runtime, listener, pools and plan cache; a
 //! session stays on one worker. `listener` accepts connections, `auth` authenticates them, `session` holds
 //! their state, `command` implements one COM_ command per file, `statement` dispatches on the plan, and
 //! `exec` has one operator per file. `show` implements SHOW statements and `ddl` schema changes.

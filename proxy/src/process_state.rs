@@ -24,7 +24,7 @@ use tokio::time::{Instant, timeout_at};
 use txn::TransactionConfig;
 use txn::commit_gate::CommitGate;
 use txn::cut::ProxyMembership;
-use txn::key_moves::KeyMoves;
+use txn::key_updates::KeyUpdates;
 use txn::recovery_service::RecoveryState;
 use wire::auth::RsaKey;
 use wire::handshake::{CACHING_SHA2, NATIVE};
@@ -68,7 +68,7 @@ pub struct Shared {
     /// The proxies whose commits a consistent snapshot must block.
     pub(crate) membership: Arc<ProxyMembership>,
     /// Commits that move rows to other shards.
-    pub(crate) key_moves: Arc<KeyMoves>,
+    pub(crate) key_updates: Arc<KeyUpdates>,
     /// Counters.
     pub metrics: Metrics,
     /// Statement statistics.

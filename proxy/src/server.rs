@@ -150,7 +150,7 @@ impl Proxy {
             recovery: Arc::default(),
             commits: Arc::default(),
             membership: Arc::new(membership),
-            key_moves: Arc::default(),
+            key_updates: Arc::default(),
             ids: Sequences::new(parts.meta.clone(), peers.clone(), &metrics),
             meta: parts.meta,
             incarnation: parts.incarnation,

@@ -15,7 +15,7 @@ pub(crate) mod ddl_state;
 pub(crate) mod diagnostics;
 mod exec_error;
 pub(crate) mod global_lock_error;
-pub(crate) mod key_move_watch;
+pub(crate) mod key_update_watch;
 mod lock_waits;
 pub(crate) mod locked_rows;
 mod log_records;

@@ -1,6 +1,6 @@
 //! Online resharding: moves rows between shards while applications read and write them.
 //!
-//! Layer 2. Every affected shard gets shadow tables next to the serving ones. Backfill fills them in primary
+//! Every affected shard gets shadow tables next to the serving ones. Backfill fills them in primary
 //! key order, and catch-up applies the changes found in the binlog. A changed row is read again from its
 //! source, so nothing depends on how the binlog encodes values, and every step is idempotent. After
 //! verification, cutover briefly buffers statements on the tables, renames the old tables away and the shadow

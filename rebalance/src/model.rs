@@ -9,6 +9,6 @@ pub(crate) mod moving_table;
 pub(crate) mod primary_key;
 pub(crate) mod row_conversion;
 pub(crate) mod row_filter;
-pub(crate) mod row_move;
+pub(crate) mod row_move_plan;
 pub(crate) mod row_placement;
 pub(crate) mod table_names;

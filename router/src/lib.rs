@@ -1,6 +1,6 @@
 //! The planner: (catalog snapshot, statement) -> plan, and (plan, values) -> shards.
 //!
-//! Layer 1, pure: no I/O, no clock. A plan is built once per digest and cached; routing binds the values of
+//! Pure: no I/O, no clock. A plan is built once per digest and cached; routing binds the values of
 //! one execution. Guarantee: a plan either gives the same result as a single server, or is a [`Refusal`] that
 //! says why and what to do.
 //!

@@ -1,6 +1,6 @@
 //! Shard connections: login, pooling, pipelining, prepared statements, session reset, KILL and health checks.
 //!
-//! Layer 1. Everything lives on one worker thread and uses `Rc` and `RefCell`, except health, which all
+//! Everything lives on one worker thread and uses `Rc` and `RefCell`, except health, which all
 //! workers read. Forwarded rows are not decoded; callers receive MySQL packets.
 
 pub mod account;

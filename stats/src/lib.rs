@@ -1,6 +1,6 @@
 //! Statement statistics: totals per digest, the slow log, its diagnosis, and the data model of the history.
 //!
-//! Layer 0, pure: no clock, runtime or files. All structures use bounded memory. Each worker counts on its
+//! Pure: no clock, runtime or files. All structures use bounded memory. Each worker counts on its
 //! own ([`DigestTable`], [`WorkerTotals`]); readers merge the results.
 
 pub mod audit;

@@ -1,7 +1,7 @@
 //! Lists in-doubt transaction branches with their coordinator's decision, and reports the status of a
 //! transaction.
 
-use crate::recovery::Decision;
+use crate::decision::Decision;
 use crate::{Gid, Xid, recovery_service};
 use catalog::{Catalog, ShardId};
 use futures_util::future::join_all;

@@ -1,7 +1,7 @@
 //! Distributed transactions: atomic commit, recovery, compensation and cross-shard deadlock detection.
 //!
-//! Layer 2. The protocol does no I/O: [`commit`] returns the requests for each branch and evaluates the
-//! responses, and [`recovery`] tracks branches whose proxy is gone. A seeded simulation
+//! The protocol does no I/O: [`commit`] returns the requests for each branch and evaluates the
+//! responses, and [`branch_tracker`] tracks branches whose proxy is gone. A seeded simulation
 //! (`tests/simulation.rs`) runs both against model shards that can crash at every step.
 //!
 //! The shard of a transaction's first branch is its *coordinator*. That branch is a plain transaction, so
@@ -12,18 +12,19 @@
 //! In mode `compensating`, the coordinator is the first shard written, and participants commit provisionally.
 
 pub mod best_effort;
+pub mod branch_tracker;
 pub mod commit;
 pub mod commit_gate;
 mod config;
 pub mod cut;
 pub mod deadlock;
+pub mod decision;
 mod gid;
 pub mod in_doubt;
-pub mod key_moves;
+pub mod key_updates;
 pub mod manual_resolution;
 mod mode;
 pub mod orphans;
-pub mod recovery;
 pub mod recovery_service;
 pub mod restricted_tables;
 pub mod undo;

@@ -4,10 +4,10 @@
 //! operator then decides, and all participants must be resolved the same way.
 
 use crate::Gid;
+use crate::decision::Decision;
 use crate::in_doubt::{
     BranchState, CoordinatorState, InDoubtBranch, ShardConnections, coordinator_state, list,
 };
-use crate::recovery::Decision;
 use crate::recovery_service::force_decision;
 use crate::undo::recovery::resolve;
 use errors::TransactionError;

@@ -2,8 +2,9 @@
 //! coordinator shard, and commits or rolls them back. Every proxy runs the task; concurrent runs are safe.
 //! While nothing stays in doubt, one proxy scans for all ([`peers::SharedPoll`]).
 
+use crate::branch_tracker::BranchTracker;
+use crate::decision::Decision;
 use crate::orphans::{self, LocalCommits, SUSPECT_AFTER};
-use crate::recovery::{Decision, Recovery};
 use crate::undo::purge_queue::PurgeQueue;
 use crate::undo::recovery::{self, ProvisionalBranches};
 use crate::{Gid, TransactionConfig, Xid};
@@ -132,7 +133,7 @@ impl RecoveryService {
 
     async fn recover(&self) {
         let began = Instant::now();
-        let mut recovery = Recovery::default();
+        let mut recovery = BranchTracker::default();
         let mut conns = Conns::default();
         let mut last_purge = Instant::now();
         let mut rescan = false;
@@ -154,7 +155,7 @@ impl RecoveryService {
                 || self.state.has_expedited()
                 || last_purge.elapsed() > self.config.decision_retention();
             if !has_own_work && poll.can_skip(epoch).await {
-                recovery = Recovery::default();
+                recovery = BranchTracker::default();
                 conns.1 = ProvisionalBranches::default();
                 self.state.prepared.store(0, Ordering::Relaxed);
                 self.state.oldest_ms.store(0, Ordering::Relaxed);
@@ -208,7 +209,7 @@ impl RecoveryService {
         }
     }
 
-    async fn expedite_orphans(&self, recovery: &Recovery, now: Duration) {
+    async fn expedite_orphans(&self, recovery: &BranchTracker, now: Duration) {
         let due = recovery.due(now, self.config.recovery_delay());
         let suspects = recovery.due(now, SUSPECT_AFTER).into_keys();
         let suspects = suspects.filter(|gid| !due.contains_key(gid)).collect();
@@ -289,7 +290,7 @@ impl RecoveryService {
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
-        recovery: &mut Recovery,
+        recovery: &mut BranchTracker,
         began: Instant,
     ) -> BTreeSet<ShardId> {
         let mut unlisted = BTreeSet::new();
@@ -318,7 +319,7 @@ impl RecoveryService {
         &self,
         catalog: &Catalog,
         conns: &Conns,
-        recovery: &Recovery,
+        recovery: &BranchTracker,
         now: Duration,
     ) -> BTreeMap<Gid, Vec<Xid>> {
         let mut due = recovery.due(now, self.config.recovery_delay());
@@ -339,7 +340,7 @@ impl RecoveryService {
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
-        recovery: &Recovery,
+        recovery: &BranchTracker,
         now: Duration,
     ) {
         let due = self.due(catalog, conns, recovery, now);
@@ -482,7 +483,7 @@ impl RecoveryService {
         &self,
         catalog: &Catalog,
         conns: &mut Conns,
-        recovery: &Recovery,
+        recovery: &BranchTracker,
         clocks: BTreeMap<ShardId, u64>,
     ) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -7,8 +7,9 @@ mod model;
 use catalog::ShardId;
 use model::{Bug, Delivery, Mode, Random, Shards};
 use std::time::Duration;
+use txn::branch_tracker::BranchTracker;
 use txn::commit::{Branch, BranchResponse, BranchWork, Commit, CommitStep, CommitVerdict};
-use txn::recovery::{Decision, Recovery};
+use txn::decision::Decision;
 use txn::{Gid, Xid};
 
 const SHARDS: u32 = 4;
@@ -225,7 +226,7 @@ impl Transaction {
     }
 }
 
-fn recover(recovery: &mut Recovery, shards: &mut Shards, random: &mut Random, all: bool) {
+fn recover(recovery: &mut BranchTracker, shards: &mut Shards, random: &mut Random, all: bool) {
     for shard in (0..SHARDS).map(ShardId) {
         recovery.note(shard, &shards.prepared(shard), Duration::ZERO);
     }
@@ -245,7 +246,7 @@ fn recover(recovery: &mut Recovery, shards: &mut Shards, random: &mut Random, al
 fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
     let mut random = Random::new(seed);
     let mut shards = Shards::new(mode, bug);
-    let mut recoveries = [Recovery::default(), Recovery::default()];
+    let mut recoveries = [BranchTracker::default(), BranchTracker::default()];
     let begin = |n| Transaction::begin(n, mode, &mut random, &mut shards);
     let mut all: Vec<Transaction> = (0..TRANSACTIONS).map(begin).collect();
     while all.iter().any(|t| !t.is_over()) {

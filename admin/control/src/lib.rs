@@ -1,7 +1,7 @@
 //! The control plane: executes admin commands and manages shards, shard accounts, imports, inspections and
 //! the schema drift check.
 //!
-//! Layer 2. The admin API (and, later, job drivers) call into this crate, which sees the proxy of its process
+//! The admin API (and, later, job drivers) call into this crate, which sees the proxy of its process
 //! only as a [`LocalProxy`]. Shard connections stay on the thread that runs these tasks.
 
 pub mod accounts;

@@ -312,7 +312,7 @@ fn plan_jobs(
             vec![plan_partition_move(catalog, table, &what, shard, change)?]
         }
         ReshardOperation::Key { table, key, shard } => {
-            vec![plan_key_move(catalog, table, key, shard)?]
+            vec![plan_key_isolation(catalog, table, key, shard)?]
         }
         ReshardOperation::Rules { .. } | ReshardOperation::RulesFile { .. } => {
             vec![plan_rules(catalog, &request.rules, obstacles)?]
@@ -392,7 +392,7 @@ fn plan_partition_move(
 }
 
 /// Plans moving one key of the table group of `table` to another shard.
-fn plan_key_move(
+fn plan_key_isolation(
     catalog: &Catalog,
     table: &str,
     key: &str,

@@ -7,10 +7,10 @@ use admin_types::transaction::{
 use catalog::{Catalog, Change, ChangeResult, Rejected};
 use meta_client::MetaError;
 use txn::Gid;
+use txn::decision::Decision;
 use txn::in_doubt;
 use txn::in_doubt::{InDoubtBranch, ShardConnections};
 use txn::manual_resolution::validate;
-use txn::recovery::Decision;
 
 /// A request to resolve an in-doubt transaction.
 pub(crate) struct ResolveParams {

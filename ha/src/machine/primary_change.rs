@@ -1,9 +1,8 @@
 //! The phases of a failover and of a switchover.
 
 use super::{FailoverMachine, NextStep, ServerAction};
-use crate::diagnosis::{
-    PrimaryDiagnosis, describe_failure, diagnose_primary, members, risk_of_loss, select_candidate,
-};
+use crate::diagnosis::{PrimaryDiagnosis, describe_failure, diagnose_primary};
+use crate::failover_candidate::{members, risk_of_loss, select_candidate};
 use crate::observation::{ReceiverState, ReplicaSet, ServerStatus};
 use catalog::replication::{LeaderStep, PrimaryChange, PrimaryChangeKind, PrimaryChangePhase};
 use catalog::{Instance, InstanceId};

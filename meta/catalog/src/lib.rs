@@ -1,6 +1,6 @@
 //! The catalog: shards, databases, tables, row placement, and the jobs that change them.
 //!
-//! Layer 0. A catalog is an immutable value with an epoch. Applying a [`Command`] returns the next catalog or
+//! A catalog is an immutable value with an epoch. Applying a [`Command`] returns the next catalog or
 //! a rejection. This crate uses no clock, randomness or I/O, so that every node of the metadata service
 //! computes the same state.
 

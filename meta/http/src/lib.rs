@@ -1,7 +1,7 @@
 //! An HTTP listener with limits that apply before authentication: a connection limit, and timeouts for the
 //! TLS handshake and the request header. Used by metadata nodes and the admin port.
 //!
-//! Layer 1. Independent of routes and tokens.
+//! Independent of routes and tokens.
 
 mod eviction;
 pub mod metrics;

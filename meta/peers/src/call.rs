@@ -6,7 +6,7 @@ mod counters;
 mod deadlock;
 pub mod epochs;
 pub mod ids;
-mod key_moves;
+mod key_updates;
 mod kill;
 mod log;
 mod polls;
@@ -16,7 +16,7 @@ mod statistics;
 pub use commits::{CommitsRequest, HoldCommits, ReleaseCommits};
 pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES, UNORDERED_IDS};
 pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
-pub use key_moves::{KeyMove, KeyMoveEnded, KeyMovesRequest, TableBits};
+pub use key_updates::{KeyUpdate, KeyUpdateEnded, KeyUpdatesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
 pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
 pub use polls::{PollRequest, PollTask};
@@ -65,11 +65,11 @@ pub enum PeerCall {
     /// Unblock distributed commits.
     ReleaseCommits(ReleaseCommits),
     /// Announce a commit that moves rows to other shards.
-    KeyMove(KeyMove),
+    KeyUpdate(KeyUpdate),
     /// Announce the end of such a commit.
-    KeyMoveEnded(KeyMoveEnded),
+    KeyUpdateEnded(KeyUpdateEnded),
     /// List in-flight commits that move rows.
-    KeyMoves(KeyMovesRequest),
+    KeyUpdates(KeyUpdatesRequest),
     /// Generate AUTO_INCREMENT values.
     BorrowIds(BorrowIds),
     /// Exclude AUTO_INCREMENT values from being generated.
@@ -113,12 +113,12 @@ pub enum PeerReply {
     HoldCommits(bool),
     /// To [`PeerCall::ReleaseCommits`]: `None` if the hold has expired.
     ReleaseCommits(Option<Vec<String>>),
-    /// To [`PeerCall::KeyMove`].
-    KeyMove(()),
-    /// To [`PeerCall::KeyMoveEnded`].
-    KeyMoveEnded(()),
-    /// To [`PeerCall::KeyMoves`].
-    KeyMoves(Vec<KeyMove>),
+    /// To [`PeerCall::KeyUpdate`].
+    KeyUpdate(()),
+    /// To [`PeerCall::KeyUpdateEnded`].
+    KeyUpdateEnded(()),
+    /// To [`PeerCall::KeyUpdates`].
+    KeyUpdates(Vec<KeyUpdate>),
     /// To [`PeerCall::BorrowIds`].
     BorrowIds(Result<BorrowedIds, IdRefusal>),
     /// To [`PeerCall::ExcludeIds`]: `None` if the proxy is shutting down.
@@ -214,9 +214,9 @@ rpc!(Counters(CountersRequest) -> Counters, idempotent: true);
 rpc!(Contenders(ContendersRequest) -> Vec<Contender>, idempotent: true);
 rpc!(Commits(CommitsRequest) -> Vec<String>, idempotent: true);
 rpc!(ReleaseCommits(ReleaseCommits) -> Option<Vec<String>>, idempotent: true);
-rpc!(KeyMove(KeyMove) -> (), idempotent: true);
-rpc!(KeyMoveEnded(KeyMoveEnded) -> (), idempotent: true);
-rpc!(KeyMoves(KeyMovesRequest) -> Vec<KeyMove>, idempotent: true);
+rpc!(KeyUpdate(KeyUpdate) -> (), idempotent: true);
+rpc!(KeyUpdateEnded(KeyUpdateEnded) -> (), idempotent: true);
+rpc!(KeyUpdates(KeyUpdatesRequest) -> Vec<KeyUpdate>, idempotent: true);
 rpc!(ExcludeIds(ExcludeIds) -> Option<IdExclusion>, idempotent: true);
 rpc!(AbortVictim(AbortVictim) -> bool, idempotent: true);
 rpc!(Log(LogFilterRequest) -> LogFilterResult, idempotent: true);

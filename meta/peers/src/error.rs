@@ -49,9 +49,9 @@ impl PeerError {
         matches!(self, PeerError::Closed(_) | PeerError::WrongCertificate(_))
     }
 
-    /// True if the proxy neither announces key moves nor depends on their announcements: it has exited, is
+    /// True if the proxy neither announces key updates nor depends on their announcements: it has exited, is
     /// still starting, or its version predates them.
-    pub fn has_no_key_moves(&self) -> bool {
+    pub fn has_no_key_updates(&self) -> bool {
         use CallRefused::{Starting, UnknownCall};
         self.is_dead()
             || matches!(

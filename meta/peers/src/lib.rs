@@ -1,6 +1,6 @@
 //! The peer channel: authenticated, bounded RPCs to every registered proxy.
 //!
-//! Layer 1. A request is a [`PeerCall`]. The caller gets a reply or an error for each proxy, so an
+//! A request is a [`PeerCall`]. The caller gets a reply or an error for each proxy, so an
 //! unresponsive proxy is never silently omitted. Calls are JSON frames over mutual TLS 1.3, with certificates
 //! that are generated at startup and registered with the metadata service
 //! (docs/decisions/proxy-coordination.md). This crate is independent of sessions: the proxy handles

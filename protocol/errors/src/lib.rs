@@ -1,6 +1,6 @@
 //! The error catalogue: every error that the proxy itself can return to a client in an ERR packet.
 //!
-//! Layer 0, no I/O. Errors from a shard's server are forwarded unchanged and are not listed here. Each error
+//! No I/O. Errors from a shard's server are forwarded unchanged and are not listed here. Each error
 //! is an enum variant in the file of its area, declared with its code, SQLSTATE, class, retry advice, message
 //! and explanation. `docs/reference/errors.md` is generated from these declarations.
 //!

@@ -41,7 +41,7 @@ area! {
 
     /// A transaction that moves rows between shards announces its COMMIT to all proxies. Statements on a
     /// proxy that has not received the announcement could miss those rows.
-    KeyMoveUnacknowledged { why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+    KeyUpdateUnacknowledged { why: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
         "The transaction was rolled back on every shard: it updates sharding keys, which every proxy must \
          acknowledge, but {why}; retry the transaction when all proxies are reachable or fenced";
 

@@ -1,6 +1,6 @@
 //! TLS server and client configurations from PEM files.
 //!
-//! Layer 1. Opens no sockets; listeners and connectors get their configuration from here.
+//! Opens no sockets; listeners and connectors get their configuration from here.
 
 mod certificate;
 mod reload;

@@ -1,6 +1,6 @@
 //! The MySQL client/server protocol as types and state machines, without sockets, clock or runtime.
 //!
-//! Layer 0. Converts between bytes and typed values. Input is never trusted: decoders return an error for
+//! Converts between bytes and typed values. Input is never trusted: decoders return an error for
 //! malformed bytes and never panic. I/O, buffering policy and SQL are out of scope.
 
 pub mod auth;

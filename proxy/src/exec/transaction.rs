@@ -4,7 +4,7 @@ pub(crate) mod atomic_statement;
 pub(crate) mod commit;
 pub(crate) mod control;
 pub(crate) mod cross_shard_write;
-pub(crate) mod key_moves;
+pub(crate) mod key_updates;
 pub(crate) mod lock_tables;
 pub(crate) mod procedure_check;
 pub(crate) mod snapshot;

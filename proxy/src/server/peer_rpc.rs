@@ -51,15 +51,15 @@ impl CallHandler for RpcHandler {
                 (PeerCall::ReleaseCommits(r), Some(s)) => {
                     PeerReply::ReleaseCommits(s.commits.release(r))
                 }
-                (PeerCall::KeyMove(one), Some(s)) => {
-                    s.key_moves.begin(one);
-                    PeerReply::KeyMove(())
+                (PeerCall::KeyUpdate(one), Some(s)) => {
+                    s.key_updates.begin(one);
+                    PeerReply::KeyUpdate(())
                 }
-                (PeerCall::KeyMoveEnded(one), Some(s)) => {
-                    s.key_moves.end(&one.gid);
-                    PeerReply::KeyMoveEnded(())
+                (PeerCall::KeyUpdateEnded(one), Some(s)) => {
+                    s.key_updates.end(&one.gid);
+                    PeerReply::KeyUpdateEnded(())
                 }
-                (PeerCall::KeyMoves(_), Some(s)) => PeerReply::KeyMoves(s.key_moves.local()),
+                (PeerCall::KeyUpdates(_), Some(s)) => PeerReply::KeyUpdates(s.key_updates.local()),
                 (PeerCall::Digests(request), Some(s)) => {
                     PeerReply::Digests(s.digests(request).await)
                 }
@@ -98,9 +98,9 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
         PeerCall::HoldCommits(_) => PeerReply::HoldCommits(true),
         PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(Some(Vec::new())),
-        PeerCall::KeyMove(_) => PeerReply::KeyMove(()),
-        PeerCall::KeyMoveEnded(_) => PeerReply::KeyMoveEnded(()),
-        PeerCall::KeyMoves(_) => PeerReply::KeyMoves(Vec::new()),
+        PeerCall::KeyUpdate(_) => PeerReply::KeyUpdate(()),
+        PeerCall::KeyUpdateEnded(_) => PeerReply::KeyUpdateEnded(()),
+        PeerCall::KeyUpdates(_) => PeerReply::KeyUpdates(Vec::new()),
         PeerCall::Digests(_) => PeerReply::Digests(Default::default()),
         PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
         PeerCall::Load(_) => PeerReply::Load(Vec::new()),

@@ -1,6 +1,6 @@
 //! The state that begins and ends with one statement of the client.
 
-use super::key_move_watch::MoveWatch;
+use super::key_update_watch::MoveWatch;
 use super::multi_step::Steps;
 use super::read_planning::Profile;
 use crate::cached_plan::WriteSet;

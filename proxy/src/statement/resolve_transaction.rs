@@ -7,9 +7,9 @@ use crate::session::{ExecResult, Session};
 use crate::show::transactions::gid;
 use catalog::Change;
 use sql::resolve_transaction::Resolve;
+use txn::decision::Decision;
 use txn::in_doubt::ShardConnections;
 use txn::manual_resolution::validate;
-use txn::recovery::Decision;
 use wire::reply::OkPacket;
 
 pub(super) async fn run(session: &mut Session, resolve: &Resolve, run: Run<'_>) -> ExecResult {

@@ -2,7 +2,7 @@
 
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
-use crate::model::row_move::{MoveSize, row_bytes};
+use crate::model::row_move_plan::{MoveSize, row_bytes};
 use catalog::Catalog;
 use shard::ServerConn;
 

@@ -110,7 +110,7 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             None => check_constraints::for_shadow_table(&create, table, flavor),
         };
         // The cutover has no time to build the indexes of colocated keys.
-        let unique = &table.key_changes.parent_keys;
+        let unique = &table.foreign_key_changes.parent_keys;
         let keys = table.colocated_keys();
         let unique = if plan.serving == Layout::Old {
             &unique[..]

@@ -5,7 +5,7 @@
 //! A table that is in use cannot be renamed, so no open transaction loses its writes, and a statement that
 //! bypasses the proxies finds no table to write to.
 
-pub(crate) mod row_move;
+pub(crate) mod row_move_cutover;
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::Checkpoint;

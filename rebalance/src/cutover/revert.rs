@@ -3,7 +3,7 @@
 use crate::ReshardError;
 use crate::backfill::checkpoint::commit_probe;
 use crate::cutover::fenced_rename::FencedRename;
-use crate::cutover::operations::{has_foreign_keys, row_move};
+use crate::cutover::operations::{has_foreign_keys, row_move_cutover};
 use crate::ddl::views::{refresh_views, set_definitions};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
@@ -22,7 +22,7 @@ pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result
     let shards = plan.affected_shards();
     let each = shards.iter().map(async |shard| match plan.method {
         ReshardMethod::TableSwap => revert_on(servers, plan, *shard).await,
-        ReshardMethod::RowMove => row_move::revert_on(servers, plan, *shard).await,
+        ReshardMethod::RowMove => row_move_cutover::revert_on(servers, plan, *shard).await,
     });
     join_all(each)
         .await

@@ -4,7 +4,7 @@ use crate::model::foreign_key_rules::{
     StayingChild, check_foreign_keys, register_cascades, staying_children,
 };
 use crate::model::moving_table::{MovingTable, moving_table};
-use crate::model::row_move;
+use crate::model::row_move_plan;
 use crate::model::table_names::{Layout, quoted};
 use catalog::reshard::{ReshardMethod, TableMove};
 use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
@@ -58,7 +58,7 @@ impl CopyPlan {
                 .extend(views.over(std::slice::from_ref(&table.name)));
         }
         if reshard.spec.method == ReshardMethod::RowMove {
-            row_move::restrict(catalog, &mut tables)?;
+            row_move_plan::restrict(catalog, &mut tables)?;
         }
         register_cascades(catalog, &mut tables)?;
         check_foreign_keys(catalog, &tables)?;

@@ -56,7 +56,7 @@ pub(crate) struct MovingTable {
     /// The foreign keys that the shadow table gets when it is renamed in.
     pub target_keys: Vec<ForeignKey>,
     /// How the foreign keys from and to the table differ in the new layout.
-    pub key_changes: ForeignKeyChanges,
+    pub foreign_key_changes: ForeignKeyChanges,
     /// The triggers, which only the serving table has.
     pub triggers: Vec<Trigger>,
     /// The foreign keys through which changes to this table cascade to others.
@@ -180,7 +180,7 @@ pub(crate) fn moving_table(
         written.unwrap_or(&definition.columns),
         cross_engine.is_some(),
     );
-    let key_changes = moved.foreign_keys.clone();
+    let foreign_key_changes = moved.foreign_keys.clone();
     let columns: Vec<_> = stored.iter().map(|c| quote_name(c)).collect();
     let table = MovingTable {
         name: name.clone(),
@@ -196,8 +196,8 @@ pub(crate) fn moving_table(
         conversion: None,
         sharding_columns: sharding_columns(&to, &stored).map_err(of)?,
         foreign_keys: definition.foreign_keys.clone(),
-        target_keys: key_changes.enforced(&definition.foreign_keys, !is_rollback),
-        key_changes,
+        target_keys: foreign_key_changes.enforced(&definition.foreign_keys, !is_rollback),
+        foreign_key_changes,
         triggers: definition.triggers.clone(),
         cascades: Vec::new(),
         can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
@@ -242,7 +242,7 @@ impl MovingTable {
 
     /// Returns the keys that the shadow table gets with the sharding key added.
     pub(crate) fn colocated_keys(&self) -> Vec<ForeignKey> {
-        let converted = self.key_changes.converted.iter();
+        let converted = self.foreign_key_changes.converted.iter();
         let widened = converted.filter_map(|conversion| conversion.after.clone());
         widened
             .filter(|key| self.target_keys.contains(key))

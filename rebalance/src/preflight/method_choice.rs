@@ -4,7 +4,7 @@ use crate::ReshardError;
 use crate::backfill::row_count::measure;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::row_move::MoveSize;
+use crate::model::row_move_plan::MoveSize;
 use crate::model::row_placement::RowPlacer;
 use crate::model::table_names::quoted;
 use crate::preflight::job_checks::{

@@ -1,6 +1,6 @@
 //! Translates MySQL table definitions and an allow-list of statements into PostgreSQL's SQL.
 //!
-//! Layer 0, no I/O. A construct is translated only if its result is known to be MySQL's for the types
+//! No I/O. A construct is translated only if its result is known to be MySQL's for the types
 //! involved. Anything else is an [`Obstacle`]: the statement then runs on the dialect shard, over the rows
 //! that [`gather`] selects. See docs/decisions/postgresql.md.
 //!

@@ -1,7 +1,7 @@
 //! Lexing and parsing of MySQL and MariaDB SQL: tokens, digests, statement kinds and Shardwright's own
 //! clauses.
 //!
-//! Layer 0, no I/O. One lexer feeds the digest, the hand-written parsers (transactions, SET, DDL, INSERT)
+//! No I/O. One lexer feeds the digest, the hand-written parsers (transactions, SET, DDL, INSERT)
 //! and, through [`parse`], the sqlparser crate, whose own tokenizer is not used. SQL is never printed from an
 //! AST: rewrites are spliced into the original text.
 

@@ -1,7 +1,7 @@
 //! The adapter of PostgreSQL shards: serves the MySQL protocol in-process, over one connection to PostgreSQL
 //! and one to the dialect shard.
 //!
-//! Layer 1. PostgreSQL stores the rows and runs the statements that `postgres_sql` translates. The dialect
+//! PostgreSQL stores the rows and runs the statements that `postgres_sql` translates. The dialect
 //! shard checks syntax and privileges, describes results, and evaluates all other statements on temporary
 //! tables. See docs/decisions/postgresql.md.
 

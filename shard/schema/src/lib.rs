@@ -1,6 +1,6 @@
 //! Reads table definitions from servers and checks them against sharding rules.
 //!
-//! Layer 1. DDL, imports and the drift check read definitions only through this crate.
+//! DDL, imports and the drift check read definitions only through this crate.
 
 pub mod alter_probe;
 mod catalog_update;

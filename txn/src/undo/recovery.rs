@@ -2,7 +2,7 @@
 
 use super::driver::{self, PendingUndo, UndoConnection};
 use super::{ConflictPolicy, UndoOutcome};
-use crate::recovery::Decision;
+use crate::decision::Decision;
 use crate::{Gid, Xid};
 use catalog::ShardId;
 use shard::{Login, ServerConn, ShardError};

@@ -4,7 +4,7 @@
 use catalog::ShardId;
 use std::collections::{BTreeMap, BTreeSet};
 use txn::commit::{BranchResponse, Preparation};
-use txn::recovery::Decision;
+use txn::decision::Decision;
 use txn::{Gid, Xid};
 
 /// A seeded, reproducible random generator.

@@ -1,7 +1,7 @@
 //! Distributed commits: finding the proxy that runs one, and blocking them for a consistent cross-shard
 //! snapshot.
 
-use super::key_moves::TableBits;
+use super::key_updates::TableBits;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -119,9 +119,9 @@ impl CallHandler for Fake {
             PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
             PeerCall::Poll(_) => PeerReply::Poll(false),
             PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
-            PeerCall::KeyMove(_) => PeerReply::KeyMove(()),
-            PeerCall::KeyMoveEnded(_) => PeerReply::KeyMoveEnded(()),
-            PeerCall::KeyMoves(_) => PeerReply::KeyMoves(Vec::new()),
+            PeerCall::KeyUpdate(_) => PeerReply::KeyUpdate(()),
+            PeerCall::KeyUpdateEnded(_) => PeerReply::KeyUpdateEnded(()),
+            PeerCall::KeyUpdates(_) => PeerReply::KeyUpdates(Vec::new()),
         };
         Box::pin(async move { result })
     }

@@ -6,7 +6,7 @@ use super::replica_read;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, NoResult, RunQuery, Tree, exceeds_gather_limit};
 use crate::exec::session_state::internal_role;
-use crate::exec::transaction::{key_moves, snapshot};
+use crate::exec::transaction::{key_updates, snapshot};
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AvailabilityError, Cause, ReadError};
 use router::plan::select::strategy::{PlanChoice, Strategy};
@@ -26,7 +26,7 @@ type Slot = Option<OwnedSemaphorePermit>;
 #[derive(PartialEq)]
 enum Protection {
     None,
-    KeyMoveWatch,
+    KeyUpdateWatch,
     /// The watch, and a consistent snapshot in a hidden transaction.
     Snapshot,
 }
@@ -134,9 +134,9 @@ impl Attempts {
             self.protection = if snapshot::open_for_read(session, query, &operator, run).await? {
                 Protection::Snapshot
             } else {
-                Protection::KeyMoveWatch
+                Protection::KeyUpdateWatch
             };
-            key_moves::begin(session, query, &operator, run).await?;
+            key_updates::begin(session, query, &operator, run).await?;
         }
         // The proxy's own time must not be attributed to a shard. It includes that of the inputs.
         let mut merged = session.client.statement.merged;
@@ -185,7 +185,7 @@ impl Attempts {
     /// Releases what the attempts hold.
     pub(super) async fn finish(self, session: &mut Session, done: &ExecResult, run: Run<'_>) {
         if self.protection != Protection::None {
-            key_moves::end(session, done).await;
+            key_updates::end(session, done).await;
         }
         let outcome = done.as_ref().ok();
         if self.protection == Protection::Snapshot {

@@ -6,10 +6,10 @@
 //! then written to its shard by primary key, or inserted there.
 
 mod error_mapping;
+mod index_entries;
 mod input_stream;
 mod insert;
 mod insert_select;
-mod key_changes;
 mod response;
 mod returning;
 mod row_routing;
@@ -171,7 +171,7 @@ async fn run_once(
     }
     if route.staged.effect == StagedEffect::Changed {
         for staging in &changing {
-            Box::pin(key_changes::apply(
+            Box::pin(index_entries::apply(
                 session,
                 &mut gather,
                 staging,

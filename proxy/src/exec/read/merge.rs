@@ -28,7 +28,7 @@ use crate::exec::backend::row_streams::{ServerConns, Streams};
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
-use crate::exec::transaction::key_moves;
+use crate::exec::transaction::key_updates;
 use crate::session::branches::Branches;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
@@ -234,7 +234,7 @@ async fn attempt(
             stopped?;
             let (warnings, mut outcome) = build_outcome(session, route, &streams, summary).await?;
             outcome.rows_sent = Some(writer.rows.get());
-            key_moves::check(session)?;
+            key_updates::check(session)?;
             if releases {
                 skip_locked::release(session, route, &taken.counts).await?;
             }
@@ -278,7 +278,7 @@ async fn fall_back(
         }
         Abort::Failed(error) if is_flushed => Err(error.into()),
         Abort::NoRows => {
-            key_moves::check(session)?;
+            key_updates::check(session)?;
             Ok(leased::run(session, route.shards[0], None, run).await?)
         }
         // The same statement may be mergeable with other values.

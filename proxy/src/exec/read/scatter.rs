@@ -5,7 +5,7 @@ use crate::exec::backend::leased;
 use crate::exec::backend::relay::{Part, RelayOptions};
 use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
-use crate::exec::transaction::{cross_shard_write, key_moves};
+use crate::exec::transaction::{cross_shard_write, key_updates};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
@@ -33,7 +33,7 @@ pub(crate) async fn run_with(
     let (outcome, warnings) = relay_rows(session, shards, Part::Middle, run).await?;
     if outcome.error.is_none() {
         before_end(session).await?;
-        key_moves::check(session)?;
+        key_updates::check(session)?;
         SinkWriter::new(session, run).end(session, warnings);
     }
     Ok(outcome)

@@ -2,7 +2,7 @@
 
 mod best_effort;
 mod compensation;
-mod key_move_announcement;
+mod key_update_announcement;
 mod lock_holders;
 mod two_phase;
 
@@ -57,7 +57,7 @@ pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
     lock_holders::check(session).await?;
     let moved = session.branches.transaction.open().map(|open| open.moved);
     let announced = match moved.filter(|tables| !tables.is_empty()) {
-        Some(tables) => Some(Box::pin(key_move_announcement::announce(session, tables)).await?),
+        Some(tables) => Some(Box::pin(key_update_announcement::announce(session, tables)).await?),
         None => None,
     };
     if has_only_readers && session.branches.iter().nth(1).is_some() {

@@ -1,6 +1,6 @@
 //! Atomic cross-shard writes: either all parts succeed or all are rolled back.
 
-use super::{control, key_moves};
+use super::{control, key_updates};
 pub(crate) use crate::exec::backend::clock::{common_time, now_text};
 use crate::exec::backend::request::{Request, prepare_each};
 use crate::exec::backend::{insert_id, row_numbers};
@@ -375,7 +375,7 @@ async fn run_parts(
         let sent: Vec<_> = write.shards().take(responses.len()).collect();
         return Err(rollback_statement(session, implicit, &sent, err).await);
     }
-    key_moves::check(session)?;
+    key_updates::check(session)?;
     if insert_id::may_be_lost(write.flags) {
         let without_id = write
             .shards()

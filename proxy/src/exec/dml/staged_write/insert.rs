@@ -1,6 +1,6 @@
 //! Applies a staged INSERT or REPLACE: inserts the temporary table's new rows on their shards.
 
-use super::key_changes::NewRows;
+use super::index_entries::NewRows;
 use super::response::WriteResponse;
 use super::row_routing::{Cell, cells, put_row, shards_of};
 use super::writer::{Options, Totals, Writer, counted};

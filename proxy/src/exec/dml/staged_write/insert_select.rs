@@ -22,7 +22,7 @@ use crate::exec::read::internal_query;
 use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
-use crate::exec::transaction::{control, key_moves};
+use crate::exec::transaction::{control, key_updates};
 use crate::session::branches::DEADLOCK;
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::lock_waits;
@@ -100,7 +100,7 @@ async fn write(
                 &tree,
             )
             .await?;
-            key_moves::check(session)?;
+            key_updates::check(session)?;
             gather
                 .conn()?
                 .plan_session(&copy_settings(&session.worker), None);

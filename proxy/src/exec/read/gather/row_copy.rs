@@ -7,7 +7,7 @@ use super::pass::{self, PassOutcome};
 use super::temp_tables::{Gathered, with_gather_timeout};
 use crate::exec::Run;
 use crate::exec::session_state::isolation::locks_gaps;
-use crate::exec::transaction::{cross_shard_write, key_moves};
+use crate::exec::transaction::{cross_shard_write, key_updates};
 use crate::session::{ExecError, Session};
 use errors::AvailabilityError;
 use router::bind::gather::GatherRoute;
@@ -45,7 +45,7 @@ pub(in crate::exec) async fn copy(
     let steps = session.client.statement.steps.clone();
     let passes = Box::pin(passes(session, gather, route, locking, run));
     let gathered = with_gather_timeout(&worker, &steps, passes).await?;
-    key_moves::check(session)?;
+    key_updates::check(session)?;
     Ok(gathered)
 }
 

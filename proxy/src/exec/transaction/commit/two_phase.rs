@@ -14,7 +14,7 @@ use shard::{CallStep, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict, Preparation};
-use txn::recovery::Decision;
+use txn::decision::Decision;
 use txn::{Gid, Xid};
 
 /// Delay between attempts to reach a lost coordinator shard.

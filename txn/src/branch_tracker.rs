@@ -1,27 +1,18 @@
-//! Recovery state machine: tracks prepared branches and selects those old enough to be resolved by querying
+//! For recovery: tracks prepared branches and selects those old enough to be resolved by querying
 //! their coordinator.
 
 use crate::{Gid, Xid};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The coordinator's decision on a transaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decision {
-    /// The coordinator has committed.
-    Committed,
-    /// The coordinator has not committed and no longer can.
-    Aborted,
-}
-
 /// The prepared branches that XA RECOVER lists, each with the time this process first saw it. Clocks of
 /// different machines are never compared.
 #[derive(Debug, Default)]
-pub struct Recovery {
+pub struct BranchTracker {
     seen: BTreeMap<Xid, Duration>,
 }
 
-impl Recovery {
+impl BranchTracker {
     /// Records the branches that a shard lists at process time `now`. Branches that it no longer lists have
     /// finished.
     pub fn note(&mut self, shard: catalog::ShardId, listed: &[Xid], now: Duration) {
@@ -52,10 +43,10 @@ impl Recovery {
     }
 
     /// Returns a copy without the branches that match the predicate.
-    pub fn without(&self, is_left_out: impl Fn(&Xid) -> bool) -> Recovery {
+    pub fn without(&self, is_left_out: impl Fn(&Xid) -> bool) -> BranchTracker {
         let mut seen = self.seen.clone();
         seen.retain(|xid, _| !is_left_out(xid));
-        Recovery { seen }
+        BranchTracker { seen }
     }
 
     /// Returns the number of prepared branches.
@@ -88,7 +79,7 @@ mod tests {
             gid: gid(n),
             shard: ShardId(shard),
         };
-        let mut recovery = Recovery::default();
+        let mut recovery = BranchTracker::default();
         recovery.note(ShardId(2), &[xid(1, 2), xid(2, 2)], s(10));
         recovery.note(ShardId(3), &[xid(1, 3)], s(11));
         assert!(recovery.due(s(11), s(2)).is_empty());

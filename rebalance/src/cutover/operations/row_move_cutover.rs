@@ -11,7 +11,7 @@ use crate::backfill::checkpoint::{Checkpoint, commit_probe};
 use crate::backfill::row_count::measure;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::row_move::MoveSize;
+use crate::model::row_move_plan::MoveSize;
 use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, ShardId};

@@ -6,16 +6,16 @@ mod barrier;
 
 use crate::exec::Run;
 use crate::exec::session_state::isolation::locks_gaps;
-use crate::session::key_move_watch::MoveWatch;
+use crate::session::key_update_watch::MoveWatch;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::TableName;
 use errors::{Cause, TransactionError};
 use peers::call::TableBits;
 use router::{Access, Operator, QueryPlan};
 use smallvec::SmallVec;
-use txn::key_moves::MoveStatus;
+use txn::key_updates::KeyUpdateStatus;
 
-/// Starts watching for key moves before a cross-shard statement. [`end`] must follow, even on failure.
+/// Starts watching for key updates before a cross-shard statement. [`end`] must follow, even on failure.
 pub(crate) async fn begin(
     session: &mut Session,
     query: &QueryPlan,
@@ -41,12 +41,12 @@ pub(crate) async fn begin(
     if tables.is_empty() || shards.len() < 2 || may_skip && run.plan.tables.len() == 1 {
         return Ok(());
     }
-    let moves = &session.worker.shared.key_moves;
+    let moves = &session.worker.shared.key_updates;
     let since = match moves.status(incarnation(session), tables, &shards) {
-        MoveStatus::Quiet(now) => now,
+        KeyUpdateStatus::Quiet(now) => now,
         status => {
             let worker = session.worker.clone();
-            if let MoveStatus::Unknown(now) = status {
+            if let KeyUpdateStatus::Unknown(now) = status {
                 let markers = Box::pin(barrier::read_markers(&worker, now, &shards));
                 session.cancellable(markers).await??;
             }
@@ -64,13 +64,13 @@ pub(crate) async fn begin(
     Ok(())
 }
 
-/// Fails if a key move may have overlapped the statement. Call after the shards have been read, before the
+/// Fails if a key update may have overlapped the statement. Call after the shards have been read, before the
 /// statement commits or its response ends.
 pub(crate) fn check(session: &Session) -> Result<(), ExecError> {
     let Some(watch) = &session.client.statement.move_watch else {
         return Ok(());
     };
-    let moves = &session.worker.shared.key_moves;
+    let moves = &session.worker.shared.key_updates;
     if watch.locks_gaps && session.branches.in_transaction()
         || moves.is_quiet_since(incarnation(session), watch.tables, watch.since)
     {
@@ -81,7 +81,7 @@ pub(crate) fn check(session: &Session) -> Result<(), ExecError> {
     Err(rows_moved_error(&watch.names, why.to_string()))
 }
 
-/// Stops watching. Rolls back after a key-move error, because clients take its code to mean that the whole
+/// Stops watching. Rolls back after a key-update error, because clients take its code to mean that the whole
 /// transaction was rolled back.
 pub(crate) async fn end(session: &mut Session, done: &ExecResult) {
     session.client.statement.move_watch = None;

@@ -6,33 +6,33 @@ use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::join_all;
-use peers::call::{KeyMove, KeyMoveEnded, TableBits};
+use peers::call::{KeyUpdate, KeyUpdateEnded, TableBits};
 use shard::ShardError;
-use txn::key_moves::{LocalMove, MARKER_GID};
+use txn::key_updates::{LocalKeyUpdate, MARKER_GID};
 
 /// An announced commit. If it is dropped without [`Announcement::end`], proxies query the shards for its
 /// outcome.
 pub(super) struct Announcement {
     gid: String,
-    _own: LocalMove,
+    _own: LocalKeyUpdate,
 }
 
 impl Announcement {
     /// Withdraws the announcement. No branch of the transaction may remain on any shard.
     pub(super) fn end(self, session: &Session) {
-        session.worker.shared.key_moves.end(&self.gid);
+        session.worker.shared.key_updates.end(&self.gid);
         let peers = session.worker.shared.peers.clone();
         let gid = self.gid;
         tokio::task::spawn_local(async move {
-            peers.call_all(KeyMoveEnded { gid }).await;
+            peers.call_all(KeyUpdateEnded { gid }).await;
         });
     }
 }
 
-/// Writes the key-move marker to the shards. Must run before the proxy list is read, so that a proxy not yet
+/// Writes the marker to the shards. Must run before the proxy list is read, so that a proxy not yet
 /// listed finds the markers.
 async fn write_markers(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardError> {
-    let moves = &worker.shared.key_moves;
+    let moves = &worker.shared.key_updates;
     let unmarked = shards.iter().filter(|s| !moves.is_marked(**s));
     let writing = unmarked.map(|&shard| async move {
         let mut conn = worker.own_conn(&worker.catalog(), shard).await?;
@@ -62,20 +62,27 @@ pub(super) async fn announce(
         let cause = error.to_string();
         return Err(TransactionError::RolledBack { cause }.into());
     }
-    let key_move = KeyMove {
+    let key_update = KeyUpdate {
         gid: gid.to_string(),
         tables,
         shards,
     };
     let announced = Announcement {
-        gid: key_move.gid.clone(),
-        _own: session.worker.shared.key_moves.commit(key_move.clone()),
+        gid: key_update.gid.clone(),
+        _own: session.worker.shared.key_updates.commit(key_update.clone()),
     };
     // Boxed, so that the future of an ordinary COMMIT stays small.
-    let replies = Box::pin(session.worker.shared.peers.call_all_with_retries(key_move)).await;
+    let replies = Box::pin(
+        session
+            .worker
+            .shared
+            .peers
+            .call_all_with_retries(key_update),
+    )
+    .await;
     let unconfirmed = replies.per_proxy.iter().find_map(|reply| {
         let silent = reply.result.as_ref().err();
-        let silent = silent.filter(|silent| !silent.has_no_key_moves())?;
+        let silent = silent.filter(|silent| !silent.has_no_key_updates())?;
         Some(format!("proxy {} {silent}", reply.proxy.name))
     });
     let Some(why) = replies.stale.or(unconfirmed) else {
@@ -83,5 +90,5 @@ pub(super) async fn announce(
     };
     session.branches.rollback_all().await;
     announced.end(session);
-    Err(TransactionError::KeyMoveUnacknowledged { why }.into())
+    Err(TransactionError::KeyUpdateUnacknowledged { why }.into())
 }

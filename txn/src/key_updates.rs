@@ -1,9 +1,9 @@
-//! Tracks *key moves*: commits that move rows between shards by changing their sharding key
+//! Tracks *key updates*: commits that move rows between shards by changing their sharding key
 //! (docs/decisions/cross-shard-writes.md). A statement that reads one shard before such a commit and another
 //! after it may miss a row. It therefore starts only while no move is open, and must not overlap with one.
 
 use catalog::ShardId;
-use peers::call::{KeyMove, TableBits};
+use peers::call::{KeyUpdate, TableBits};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,9 +15,9 @@ const OPEN_MAX: usize = 10_000;
 /// has this gid, and since it sorts after all others the record is never purged.
 pub const MARKER_GID: &str = "ffffffffffffffffffffffffffffffff";
 
-/// The key moves known to one proxy.
+/// The key updates known to one proxy.
 #[derive(Debug, Default)]
-pub struct KeyMoves {
+pub struct KeyUpdates {
     tracked: Mutex<TrackedMoves>,
     /// Serializes queries to the shards, which use connections outside the pools and could exhaust them.
     pub query_lock: tokio::sync::Mutex<()>,
@@ -39,16 +39,16 @@ struct TrackedMoves {
     marked: BTreeSet<ShardId>,
     /// Clock value of the last announcement, for each bit of [`TableBits`].
     last: Vec<u64>,
-    open: Vec<OpenMove>,
+    open: Vec<OpenKeyUpdate>,
     /// Moves that this proxy's sessions are committing, at most one per session.
-    local: Vec<KeyMove>,
+    local: Vec<KeyUpdate>,
 }
 
-/// A key move that is not known to have finished.
+/// A key update that is not known to have finished.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OpenMove {
+pub enum OpenKeyUpdate {
     /// A move that its proxy has announced.
-    Announced(KeyMove),
+    Announced(KeyUpdate),
     /// An in-doubt branch found by scanning a shard. It may move rows of any table.
     Found {
         /// The id of the branch's transaction.
@@ -58,26 +58,26 @@ pub enum OpenMove {
     },
 }
 
-/// A value of the logical clock of [`KeyMoves`].
+/// A value of the logical clock of [`KeyUpdates`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MoveClock(u64);
+pub struct KeyUpdateClock(u64);
 
 /// Tells whether a statement may start.
 #[derive(Debug, PartialEq, Eq)]
-pub enum MoveStatus {
+pub enum KeyUpdateStatus {
     /// No move on the statement's tables is open at this clock value.
-    Quiet(MoveClock),
+    Quiet(KeyUpdateClock),
     /// Moves may be open whose announcement this proxy has missed.
-    Unknown(MoveClock),
+    Unknown(KeyUpdateClock),
     /// These moves are open.
-    Open(Vec<OpenMove>),
+    Open(Vec<OpenKeyUpdate>),
 }
 
 /// Registers a move that a local session is committing, until dropped.
 #[derive(Debug)]
-pub struct LocalMove(Arc<KeyMoves>, String);
+pub struct LocalKeyUpdate(Arc<KeyUpdates>, String);
 
-impl Drop for LocalMove {
+impl Drop for LocalKeyUpdate {
     fn drop(&mut self) {
         self.0.tracked().local.retain(|m| m.gid != self.1);
     }
@@ -108,7 +108,7 @@ impl TrackedMoves {
         }
     }
 
-    fn add(&mut self, open: OpenMove) {
+    fn add(&mut self, open: OpenKeyUpdate) {
         if self.open.len() >= OPEN_MAX {
             self.open.clear();
             self.invalidate();
@@ -119,42 +119,42 @@ impl TrackedMoves {
     }
 }
 
-impl KeyMoves {
+impl KeyUpdates {
     fn tracked(&self) -> MutexGuard<'_, TrackedMoves> {
         self.tracked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Registers a local session's move. Call this before announcing the move.
-    pub fn commit(self: &Arc<Self>, key_move: KeyMove) -> LocalMove {
-        let gid = key_move.gid.clone();
-        self.tracked().local.push(key_move);
-        LocalMove(self.clone(), gid)
+    pub fn commit(self: &Arc<Self>, key_update: KeyUpdate) -> LocalKeyUpdate {
+        let gid = key_update.gid.clone();
+        self.tracked().local.push(key_update);
+        LocalKeyUpdate(self.clone(), gid)
     }
 
     /// Returns the moves that local sessions are committing.
-    pub fn local(&self) -> Vec<KeyMove> {
+    pub fn local(&self) -> Vec<KeyUpdate> {
         self.tracked().local.clone()
     }
 
     /// Records an announced move.
-    pub fn begin(&self, key_move: KeyMove) {
+    pub fn begin(&self, key_update: KeyUpdate) {
         let tracked = &mut *self.tracked();
         tracked.clock += 1;
         tracked.last.resize(TableBits::COUNT, 0);
-        for bit in key_move.tables.bits() {
+        for bit in key_update.tables.bits() {
             tracked.last[bit] = tracked.clock;
         }
-        tracked.add(OpenMove::Announced(key_move));
+        tracked.add(OpenKeyUpdate::Announced(key_update));
     }
 
     /// Removes a move whose proxy has announced its end.
     pub fn end(&self, gid: &str) {
-        let is_it = |m: &OpenMove| matches!(m, OpenMove::Announced(m) if m.gid == gid);
+        let is_it = |m: &OpenKeyUpdate| matches!(m, OpenKeyUpdate::Announced(m) if m.gid == gid);
         self.tracked().open.retain(|m| !is_it(m));
     }
 
     /// Removes a move that was found to have finished.
-    pub fn remove(&self, ended: &OpenMove) {
+    pub fn remove(&self, ended: &OpenKeyUpdate) {
         self.tracked().open.retain(|m| m != ended);
     }
 
@@ -169,20 +169,20 @@ impl KeyMoves {
     }
 
     /// Records that a query sent after `asked` found no marker on the shard.
-    pub fn note_unmarked(&self, asked: MoveClock, shard: ShardId) {
+    pub fn note_unmarked(&self, asked: KeyUpdateClock, shard: ShardId) {
         let mut tracked = self.tracked();
         if tracked.since <= asked.0 {
             tracked.unmarked.insert(shard);
         }
     }
 
-    /// Returns those of a statement's shards that make its status [`MoveStatus::Unknown`].
+    /// Returns those of a statement's shards that make its status [`KeyUpdateStatus::Unknown`].
     pub fn unverified_shards(&self, shards: &[ShardId]) -> Vec<ShardId> {
         self.tracked().unverified_shards(shards)
     }
 
     /// Records the open moves that the proxies and `shards` reported to queries sent after `asked`.
-    pub fn catch_up(&self, asked: MoveClock, shards: &[ShardId], open: Vec<OpenMove>) {
+    pub fn catch_up(&self, asked: KeyUpdateClock, shards: &[ShardId], open: Vec<OpenKeyUpdate>) {
         let mut tracked = self.tracked();
         open.into_iter().for_each(|one| tracked.add(one));
         if tracked.since <= asked.0 {
@@ -191,27 +191,37 @@ impl KeyMoves {
     }
 
     /// Returns the move status for a statement on these tables and shards.
-    pub fn status(&self, incarnation: u64, tables: TableBits, shards: &[ShardId]) -> MoveStatus {
+    pub fn status(
+        &self,
+        incarnation: u64,
+        tables: TableBits,
+        shards: &[ShardId],
+    ) -> KeyUpdateStatus {
         let mut tracked = self.tracked();
         tracked.set_incarnation(incarnation);
-        let now = MoveClock(tracked.clock);
+        let now = KeyUpdateClock(tracked.clock);
         if !tracked.unverified_shards(shards).is_empty() {
-            return MoveStatus::Unknown(now);
+            return KeyUpdateStatus::Unknown(now);
         }
-        let matters = |m: &&OpenMove| match m {
-            OpenMove::Announced(m) => m.tables.intersects(tables),
-            OpenMove::Found { shard, .. } => shards.contains(shard),
+        let matters = |m: &&OpenKeyUpdate| match m {
+            OpenKeyUpdate::Announced(m) => m.tables.intersects(tables),
+            OpenKeyUpdate::Found { shard, .. } => shards.contains(shard),
         };
         let open: Vec<_> = tracked.open.iter().filter(matters).cloned().collect();
         if open.is_empty() {
-            MoveStatus::Quiet(now)
+            KeyUpdateStatus::Quiet(now)
         } else {
-            MoveStatus::Open(open)
+            KeyUpdateStatus::Open(open)
         }
     }
 
     /// Returns true if no move on these tables has begun since the quiet moment `then`.
-    pub fn is_quiet_since(&self, incarnation: u64, tables: TableBits, then: MoveClock) -> bool {
+    pub fn is_quiet_since(
+        &self,
+        incarnation: u64,
+        tables: TableBits,
+        then: KeyUpdateClock,
+    ) -> bool {
         let mut tracked = self.tracked();
         tracked.set_incarnation(incarnation);
         let mut last = tables.bits().filter_map(|n| tracked.last.get(n));
@@ -234,11 +244,11 @@ mod tests {
         bits
     }
 
-    fn quiet(moves: &KeyMoves, incarnation: u64) -> MoveClock {
+    fn quiet(moves: &KeyUpdates, incarnation: u64) -> KeyUpdateClock {
         loop {
             match moves.status(incarnation, table(1), &SHARDS) {
-                MoveStatus::Quiet(now) => return now,
-                MoveStatus::Unknown(now) => moves.catch_up(now, &SHARDS, Vec::new()),
+                KeyUpdateStatus::Quiet(now) => return now,
+                KeyUpdateStatus::Unknown(now) => moves.catch_up(now, &SHARDS, Vec::new()),
                 open => panic!("{open:?}"),
             }
         }
@@ -246,16 +256,16 @@ mod tests {
 
     #[test]
     fn a_move_counts_for_its_tables_even_when_it_has_ended() {
-        let moves = KeyMoves::default();
+        let moves = KeyUpdates::default();
         let before = quiet(&moves, 1);
-        moves.begin(KeyMove {
+        moves.begin(KeyUpdate {
             gid: "a".to_string(),
             tables: table(1),
             shards: SHARDS.to_vec(),
         });
         let status = |id| moves.status(1, table(id), &SHARDS);
-        assert!(matches!(status(1), MoveStatus::Open(_)));
-        assert!(matches!(status(2), MoveStatus::Quiet(_)));
+        assert!(matches!(status(1), KeyUpdateStatus::Open(_)));
+        assert!(matches!(status(2), KeyUpdateStatus::Quiet(_)));
         moves.end("a");
         assert!(!moves.is_quiet_since(1, table(1), before));
         assert!(moves.is_quiet_since(1, table(2), before));
@@ -264,7 +274,7 @@ mod tests {
 
     #[test]
     fn fencing_invalidates_earlier_state() {
-        let moves = KeyMoves::default();
+        let moves = KeyUpdates::default();
         let before = quiet(&moves, 1);
         assert!(moves.is_quiet_since(2, table(1), before), "no move so far");
         moves.note_marked(SHARDS[0]);
@@ -272,6 +282,6 @@ mod tests {
         moves.catch_up(before, &SHARDS, Vec::new());
         moves.note_unmarked(before, SHARDS[1]);
         let status = moves.status(2, table(1), &SHARDS);
-        assert!(matches!(status, MoveStatus::Unknown(_)));
+        assert!(matches!(status, KeyUpdateStatus::Unknown(_)));
     }
 }

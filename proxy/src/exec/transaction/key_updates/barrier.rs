@@ -4,10 +4,10 @@
 use crate::worker::Worker;
 use catalog::ShardId;
 use futures_util::future::join_all;
-use peers::call::{KeyMove, KeyMovesRequest, TableBits};
+use peers::call::{KeyUpdate, KeyUpdatesRequest, TableBits};
 use shard::ShardError;
 use std::time::Duration;
-use txn::key_moves::{MARKER_GID, MoveClock, MoveStatus, OpenMove};
+use txn::key_updates::{KeyUpdateClock, KeyUpdateStatus, MARKER_GID, OpenKeyUpdate};
 use txn::{Gid, Xid};
 
 /// Maximum time that a statement waits.
@@ -22,10 +22,10 @@ const PAUSE_MAX: Duration = Duration::from_millis(32);
 /// marker is found and too many shards do not respond.
 pub(super) async fn read_markers(
     worker: &Worker,
-    since: MoveClock,
+    since: KeyUpdateClock,
     shards: &[ShardId],
 ) -> Result<(), ShardError> {
-    let moves = &worker.shared.key_moves;
+    let moves = &worker.shared.key_updates;
     let _permit = tokio::time::timeout(WAIT_MAX, moves.query_lock.lock()).await;
     let mut failed = None;
     // A move takes two shards, so the last one may be down if the others have no marker.
@@ -49,14 +49,14 @@ pub(super) async fn read_markers(
     failed.filter(|_| is_stuck).map_or(Ok(()), Err)
 }
 
-/// Returns a point in time at which no key move on these tables is in progress, or the reason for the
+/// Returns a point in time at which no key update on these tables is in progress, or the reason for the
 /// timeout.
 pub(super) async fn wait(
     worker: &Worker,
     tables: TableBits,
     shards: &[ShardId],
-) -> Result<MoveClock, String> {
-    let moves = &worker.shared.key_moves;
+) -> Result<KeyUpdateClock, String> {
+    let moves = &worker.shared.key_updates;
     let me = worker.shared.peers.me();
     let mut why = "proxies or shards did not report which commits are in progress".to_string();
     let waiting = async {
@@ -64,23 +64,23 @@ pub(super) async fn wait(
         loop {
             let status = || moves.status(me.registered().incarnation, tables, shards);
             let permit = match status() {
-                MoveStatus::Quiet(now) => return now,
-                MoveStatus::Open(_) if pause < PAUSE_MAX => None,
+                KeyUpdateStatus::Quiet(now) => return now,
+                KeyUpdateStatus::Open(_) if pause < PAUSE_MAX => None,
                 _ => tokio::time::timeout(PAUSE_MAX, moves.query_lock.lock())
                     .await
                     .ok(),
             };
             // The previous lock holder may have found the result already.
             match permit.map(|permit| (permit, status())) {
-                Some((_, MoveStatus::Quiet(now))) => return now,
-                Some((_permit, MoveStatus::Unknown(now))) => {
+                Some((_, KeyUpdateStatus::Quiet(now))) => return now,
+                Some((_permit, KeyUpdateStatus::Unknown(now))) => {
                     let shards = moves.unverified_shards(shards);
                     match find_open_moves(worker, &shards).await {
                         Ok(open) => moves.catch_up(now, &shards, open),
                         Err(unknown) => why = unknown,
                     }
                 }
-                Some((_permit, MoveStatus::Open(open))) => {
+                Some((_permit, KeyUpdateStatus::Open(open))) => {
                     why = "a distributed commit has not finished".to_string();
                     if let Err(unknown) = settle(worker, &open).await {
                         why = unknown;
@@ -96,45 +96,48 @@ pub(super) async fn wait(
     waited.map_err(|_| why)
 }
 
-/// Returns the key moves that any proxy is committing.
-async fn committing_moves(worker: &Worker) -> Result<Vec<KeyMove>, String> {
+/// Returns the key updates that any proxy is committing.
+async fn committing_moves(worker: &Worker) -> Result<Vec<KeyUpdate>, String> {
     let mut all = Vec::new();
     for reply in worker
         .shared
         .peers
-        .call_all(KeyMovesRequest {})
+        .call_all(KeyUpdatesRequest {})
         .await
         .per_proxy
     {
         match reply.result {
             Ok(moves) => all.extend(moves),
-            Err(silent) if silent.has_no_key_moves() => {}
+            Err(silent) if silent.has_no_key_updates() => {}
             Err(silent) => return Err(format!("proxy {} {silent}", reply.proxy.name)),
         }
     }
     Ok(all)
 }
 
-/// Finds key moves that may have begun before this proxy received announcements. Queries the proxies first: a
+/// Finds key updates that may have begun before this proxy got announcements. Queries the proxies first: a
 /// move that a proxy abandons is then visible on the shards.
-async fn find_open_moves(worker: &Worker, shards: &[ShardId]) -> Result<Vec<OpenMove>, String> {
+async fn find_open_moves(
+    worker: &Worker,
+    shards: &[ShardId],
+) -> Result<Vec<OpenKeyUpdate>, String> {
     let announced = committing_moves(worker).await?.into_iter();
-    let mut open: Vec<_> = announced.map(OpenMove::Announced).collect();
+    let mut open: Vec<_> = announced.map(OpenKeyUpdate::Announced).collect();
     let listing = shards
         .iter()
         .map(|shard| in_doubt_on(worker, *shard, |_| true, false));
     for (&shard, gids) in shards.iter().zip(join_all(listing).await) {
         for gid in gids.map_err(|e| e.to_string())? {
             let gid = gid.to_string();
-            open.push(OpenMove::Found { gid, shard });
+            open.push(OpenKeyUpdate::Found { gid, shard });
         }
     }
     Ok(open)
 }
 
-/// Forgets the key moves that no proxy is committing and that have no in-doubt branch on any shard.
-async fn settle(worker: &Worker, open: &[OpenMove]) -> Result<(), String> {
-    let is_announced = |m: &OpenMove| matches!(m, OpenMove::Announced(_));
+/// Forgets the key updates that no proxy is committing and that have no in-doubt branch on any shard.
+async fn settle(worker: &Worker, open: &[OpenKeyUpdate]) -> Result<(), String> {
+    let is_announced = |m: &OpenKeyUpdate| matches!(m, OpenKeyUpdate::Announced(_));
     let committing = if open.iter().any(is_announced) {
         committing_moves(worker).await?
     } else {
@@ -142,9 +145,9 @@ async fn settle(worker: &Worker, open: &[OpenMove]) -> Result<(), String> {
     };
     for open_move in open {
         let (gid, shards) = match open_move {
-            OpenMove::Announced(m) if committing.contains(m) => continue,
-            OpenMove::Announced(m) => (&m.gid, &m.shards[..]),
-            OpenMove::Found { gid, shard } => (gid, std::slice::from_ref(shard)),
+            OpenKeyUpdate::Announced(m) if committing.contains(m) => continue,
+            OpenKeyUpdate::Announced(m) => (&m.gid, &m.shards[..]),
+            OpenKeyUpdate::Found { gid, shard } => (gid, std::slice::from_ref(shard)),
         };
         let catalog = worker.catalog();
         let shards = shards.iter().filter(|s| catalog.shards.contains_key(s));
@@ -160,7 +163,7 @@ async fn settle(worker: &Worker, open: &[OpenMove]) -> Result<(), String> {
                 ));
             }
         }
-        worker.shared.key_moves.remove(open_move);
+        worker.shared.key_updates.remove(open_move);
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Key moves: commits that move rows to other shards because their sharding keys changed.
+//! Key updates: commits that move rows to other shards because their sharding keys changed.
 
 use catalog::{ShardId, TableId};
 use serde::{Deserialize, Serialize};
@@ -41,7 +41,7 @@ impl TableBits {
 
 /// A commit that moves rows. As a call it announces the commit, which starts once all proxies have replied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyMove {
+pub struct KeyUpdate {
     /// Global transaction id.
     pub gid: String,
     /// The tables whose rows move.
@@ -50,13 +50,13 @@ pub struct KeyMove {
     pub shards: Vec<ShardId>,
 }
 
-/// Announces that a key move has ended on all its shards.
+/// Announces that a key update has ended on all its shards.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyMoveEnded {
+pub struct KeyUpdateEnded {
     /// Global transaction id.
     pub gid: String,
 }
 
-/// Requests the key moves that a proxy's sessions are committing.
+/// Requests the key updates that a proxy's sessions are committing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyMovesRequest {}
+pub struct KeyUpdatesRequest {}
