@@ -12,4 +12,5 @@ mod sizes;
 mod source;
 mod statements;
 mod terminology;
+mod tuples;
 mod watch_borrows;
