@@ -2,13 +2,15 @@
 
 SHELL := /bin/bash
 TARGET := $(or $(CARGO_TARGET_DIR),target)
+# The compiler then spends less time in page faults.
+HUGE_PAGES := MALLOC_CONF=thp:always,metadata_thp:always
 .PHONY: help quickstart install-servers install-test-tools install-reading-tools install-network-tools install-application-tools install-backup-tools install-bench-tools build build-tests test test-mysql soak lint verify fix bench fuzz docs
-.PHONY: install-postgres install-image-tools install-package-test-tools portable package image
+.PHONY: install-postgres install-image-tools install-package-tools install-package-test-tools portable package image
 
 help:
 	@echo "make quickstart   start local MariaDB shards, the proxy and a demo database"
 	@echo "make build        build optimized binaries in target/release"
-	@echo "make package      build a Debian package and a tarball in target/dist (needs micromamba)"
+	@echo "make package      build a Debian package, an RPM and a tarball in target/dist (needs micromamba)"
 	@echo "make image        build an OCI image archive in target/dist (needs micromamba)"
 	@echo "make test         run the functional and fault tests on MariaDB; ONLY=reshard:: selects tests"
 	@echo "make test-mysql   run tests on MySQL 8.4 with replicas, and a smoke test on 8.0 (needs micromamba)"
@@ -59,11 +61,14 @@ install-application-tools:
 install-backup-tools:
 	$(call install,mariadb-backup:mariadb-backup)
 
+install-package-tools:
+	$(call install,rpmbuild:rpm)
+
 install-image-tools:
 	$(call install,umoci:umoci ca-certificates:ca-certificates)
 
 # For the soak parts `package` and `ansible`.
-install-package-test-tools: install-image-tools
+install-package-test-tools: install-image-tools install-package-tools
 	$(call install,sshd:openssh-server ssh:openssh-client haproxy:haproxy ip:iproute2 pgrep:procps)
 	$(call install,systemd-nspawn:systemd-container python3-venv:python3-venv python3-yaml:python3-yaml)
 
@@ -71,20 +76,20 @@ install-bench-tools: install-servers
 	$(call install,sysbench:sysbench haproxy:haproxy)
 
 build:
-	cargo build --release
+	$(HUGE_PAGES) cargo build --release
 
 # With BINARIES=DIRECTORY, `package` and `image` use those binaries instead.
 portable:
-	$(if $(BINARIES),,deploy/package/compile.sh)
+	$(if $(BINARIES),,$(HUGE_PAGES) deploy/package/compile.sh)
 
-package: portable
+package: install-package-tools portable
 	deploy/package/build.sh
 
 image: install-image-tools portable
 	deploy/image/build.sh
 
 quickstart: install-servers $(if $(findstring --postgres,$(ARGS)),install-postgres)
-	cargo build --profile quickstart
+	$(HUGE_PAGES) cargo build --profile quickstart
 	$(TARGET)/quickstart/shardwright quickstart $(ARGS)
 
 build-tests: install-test-tools

@@ -77,7 +77,7 @@ postgres       all corpora, random statements and commit faults on PostgreSQL sh
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 gather         the corpora and the locking tests with forced gather, on MariaDB and MySQL 8.4 (needs micromamba)
 applications   Gitea, MediaWiki, Django, Spring Batch, and dump and archive tools (needs micromamba)
-package        the Debian package, the tarball, the image and the Compose file (needs micromamba, root)
+package        the Debian package, the RPM, the tarball, the image and the Compose file (needs micromamba, root)
 ansible        install, upgrade and scale-out on four containers, under transfers (needs root)
 helm           the chart on a real Kubernetes API server, with pods run from the image (needs micromamba, root)
 mysql-8.0      all tests with MySQL shards (needs micromamba)

@@ -1,16 +1,17 @@
 #!/usr/bin/env bash
-# Builds the Debian package and the tarball in target/dist.
+# Builds the Debian package, the RPM and the tarball in target/dist.
 # BINARIES names the directory with shardwright and shardctl, and DIST the output directory.
 set -euo pipefail
 here=$(realpath "$(dirname "$0")")
 # shellcheck source=deploy/package/common.sh
 . "$here/common.sh"
 command -v dpkg-deb >/dev/null || fail "dpkg-deb is missing; install the package dpkg"
+command -v rpmbuild >/dev/null || fail "rpmbuild is missing; install the package rpm"
 name=shardwright-$version-linux-$(uname -m)
 architecture=$(dpkg --print-architecture)
 glibc=$("$here/glibc.sh" "$binaries/shardwright" "$binaries/shardctl")
 
-# Both have the same files: the tarball is unpacked into /usr/local, and the package into /usr.
+# All have the same files: the tarball is unpacked into /usr/local, and the packages into /usr.
 files=$stage/$name
 copy_binaries "$files/bin"
 install -D -m 644 -t "$files/lib/systemd/system" "$here"/systemd/*.service
@@ -37,7 +38,14 @@ sed -e "s/@VERSION@/${version/-/\~}/; s/@ARCHITECTURE@/$architecture/; s/@GLIBC@
 deb=$dist/shardwright_${version}_$architecture.deb
 dpkg-deb --root-owner-group -Zgzip -z"${GZIP_LEVEL:-9}" --build "$package" "$deb" >/dev/null
 
+rpm=shardwright-$version-1.$(uname -m).rpm
+rpmbuild -bb --quiet --define "package_version ${version/-/\~}" --define "staged $files" \
+  --define "_topdir $stage/rpm" --define "_rpmdir $dist" --define "_rpmfilename $rpm" \
+  --define "_binary_payload w${GZIP_LEVEL:-9}.gzdio" --define "_buildhost localhost" \
+  --define "use_source_date_epoch_as_buildtime 1" --define "clamp_mtime_to_source_date_epoch 1" \
+  "$here/shardwright.spec"
+
 sed -i 's|/usr/bin/shardwright|/usr/local/bin/shardwright|' "$files"/lib/systemd/system/*
 archive 0 -c -C "$stage" "$name" | gzip -n"${GZIP_LEVEL:-9}" >"$dist/$name.tar.gz"
-printf '%s\n' "$deb" "$dist/$name.tar.gz"
+printf '%s\n' "$deb" "$dist/$rpm" "$dist/$name.tar.gz"
 echo "These run on glibc $glibc or later."

@@ -23,13 +23,13 @@ fi
 prefix=$tools/bin/$machine-conda-linux-gnu
 name=${triple//-/_}
 env "CC_$name=$prefix-gcc" "AR_$name=$prefix-ar" "CARGO_TARGET_${name^^}_LINKER=$prefix-gcc" \
-  cargo build --locked --profile "${PROFILE:-dist}" --target "$triple" --target-dir "$portable"
+  cargo build --locked --profile "${PROFILE:-release}" --target "$triple" --target-dir "$portable"
 
 mkdir -p "$portable/bin"
 for program in shardwright shardctl; do
   # The compiler adds its own directory to the library search path.
   "$tools/bin/patchelf" --remove-rpath --output "$portable/bin/$program" \
-    "$portable/$triple/${PROFILE:-dist}/$program"
+    "$portable/$triple/${PROFILE:-release}/$program"
   chmod 755 "$portable/bin/$program"
 done
 deploy/package/glibc.sh --at-most 2.28 "$portable"/bin/*

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The soak part `package`: builds the Debian package, the tarball and the image, and checks them. With BINARIES,
+# The soak part `package`: builds the packages, the tarball and the image, and checks them. With BINARIES,
 # it packages those instead of compiling for the old glibc. The part `ansible` installs and runs the package.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -24,6 +24,24 @@ for unit in "$usr"/lib/systemd/system/*.service; do
   systemd-analyze verify --man=no --recursive-errors=no "$work/${unit##*/}"
   systemd-analyze security --offline=true --threshold=20 "$unit" | tail -1
 done
+
+# The RPM's scripts run against private copies of /etc and /usr. A Debian host has no RPMs to depend on.
+unshare --mount bash -es "$work" "$DIST"/*.rpm <<'END'
+mkdir "$1/layers"
+mount -t tmpfs none "$1/layers"
+mount -t tmpfs none /run
+for dir in etc usr; do
+  mkdir -p "$1/layers/$dir"/{upper,work}
+  mount -t overlay none -o "lowerdir=/$dir,upperdir=$1/layers/$dir/upper,workdir=$1/layers/$dir/work" "/$dir"
+done
+rpm --dbpath "$1/rpmdb" --nodeps --install "$2"
+[ "$(stat -c '%G %a' /etc/shardwright)" = "shardwright 750" ]
+setpriv --reuid shardwright /usr/bin/shardwright --version
+touch /etc/shardwright/proxy.toml
+rpm --dbpath "$1/rpmdb" --erase shardwright
+[ ! -e /usr/bin/shardwright ]
+[ -e /etc/shardwright/proxy.toml ]
+END
 
 mkdir "$work/local"
 tar -xf "$DIST"/*.tar.gz -C "$work/local" --strip-components 1
