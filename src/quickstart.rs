@@ -27,7 +27,8 @@ use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// File in which a running quickstart records its admin port.
 const ADMIN_PORT_FILE: &str = "admin_port";
@@ -97,11 +98,8 @@ fn running(dir: &Path) -> Option<i32> {
 
 /// Like `running`, but gives a process that was just killed time to exit.
 fn still_running(dir: &Path) -> Option<i32> {
-    let until = Instant::now() + EXIT_TIMEOUT;
-    while Instant::now() < until {
-        running(dir)?;
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    let mut retries = Backoff::fixed(Duration::from_millis(50)).within(EXIT_TIMEOUT);
+    while running(dir).is_some() && retries.wait_blocking() {}
     running(dir)
 }
 
@@ -120,12 +118,11 @@ fn stop(dir: &Path) -> Result<()> {
     match running(dir) {
         Some(pid) => {
             servers::terminate(pid);
-            let until = Instant::now() + STOP_TIMEOUT;
+            let mut retries = Backoff::fixed(Duration::from_millis(50)).within(STOP_TIMEOUT);
             while servers::is_alive(pid) {
-                if Instant::now() > until {
+                if !retries.wait_blocking() {
                     bail!("timed out waiting for process {pid} to exit");
                 }
-                std::thread::sleep(Duration::from_millis(50));
             }
         }
         None => print_line(&format!("nothing was running in {}", dir.display())),

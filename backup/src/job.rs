@@ -27,6 +27,7 @@ use jobs::JobHandler;
 use manifest_writer::ManifestWriter;
 use recorder::Recorder;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::sync::{mpsc, oneshot};
 
 /// Attempts of a job, enough to outlast a failover or a schema change.
@@ -130,6 +131,7 @@ async fn report_progress(cx: &JobContext) {
 }
 
 async fn with_retries(cx: &JobContext, job: &BackupJob) -> Result<(), BackupError> {
+    let mut backoff = Backoff::doubling(RETRY_DELAY, RETRY_DELAY * (1 << (ATTEMPTS_MAX - 1)));
     let mut number = 0;
     loop {
         let Err(error) = attempt(cx, job, number).await else {
@@ -141,7 +143,7 @@ async fn with_retries(cx: &JobContext, job: &BackupJob) -> Result<(), BackupErro
         if !is_endless && (number + 1 == ATTEMPTS_MAX || matches!(error, BackupError::Refused(_))) {
             return Err(error);
         }
-        tokio::time::sleep(RETRY_DELAY * (1 << number)).await;
+        backoff.pause().await;
         number = (number + 1).min(ATTEMPTS_MAX - 1);
     }
 }

@@ -15,6 +15,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// ER_NO_SUCH_THREAD.
 const NO_SUCH_THREAD: u16 = 1094;
@@ -222,7 +223,8 @@ impl InstanceConn {
             "XA RECOVER CONVERT XID"
         };
         let mut last_error = String::new();
-        for _ in 0..ROLLBACK_ATTEMPTS_MAX {
+        let mut retries = Backoff::fixed(ROLLBACK_INTERVAL).attempts(ROLLBACK_ATTEMPTS_MAX);
+        while retries.next_attempt().await {
             let branches: Vec<(i64, usize, usize, String)> = self.conn.query(recover).await?;
             if branches.is_empty() {
                 return Ok(());
@@ -240,7 +242,6 @@ impl InstanceConn {
                     last_error = error.to_string();
                 }
             }
-            tokio::time::sleep(ROLLBACK_INTERVAL).await;
         }
         Err(InstanceError::Unexpected(last_error))
     }

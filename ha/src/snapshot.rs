@@ -16,6 +16,7 @@ use definitions::{Definitions, StoredObject};
 use locks::SnapshotLocks;
 use shard::{GtidSet, Login};
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// How often the locks are taken to find a moment without prepared XA branches or long statements.
 const LOCK_ATTEMPTS_MAX: u32 = 50;
@@ -274,11 +275,11 @@ async fn has_prepared_branch(server: &mut InstanceConn) -> Result<bool, Instance
 
 /// The changes of a prepared branch are neither in a snapshot nor in the binlog that follows it.
 async fn await_no_prepared_branch(server: &mut InstanceConn) -> Result<(), SnapshotError> {
-    for _ in 0..XA_POLLS_MAX {
+    let mut retries = Backoff::fixed(XA_POLL_INTERVAL).attempts(XA_POLLS_MAX);
+    while retries.next_attempt().await {
         if !has_prepared_branch(server).await? {
             return Ok(());
         }
-        tokio::time::sleep(XA_POLL_INTERVAL).await;
     }
     Err(always_prepared())
 }

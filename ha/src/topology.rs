@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// Maximum number of the primary's positions that are retained to measure lag.
 const SAMPLES_MAX: usize = 256;
@@ -122,9 +123,8 @@ impl Topology {
     pub async fn refresh(&self) {
         let began = Instant::now();
         self.request_probes();
-        while began.elapsed() < FRESH_FOR && !self.is_fresh_at(began) {
-            tokio::time::sleep(REFRESH_POLL_INTERVAL).await;
-        }
+        let mut retries = Backoff::fixed(REFRESH_POLL_INTERVAL).until(began + FRESH_FOR);
+        while !self.is_fresh_at(began) && retries.wait().await {}
     }
 
     fn is_fresh_at(&self, time: Instant) -> bool {

@@ -18,6 +18,7 @@ use meta_client::{MemberChange, MetaError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// Maximum size of a request body. Snapshots are sent in much smaller chunks.
 const BODY_BYTES_MAX: usize = 64 << 20;
@@ -209,10 +210,8 @@ async fn init(State(app): State<App>, Json(r): Json<InitRequest>) -> Response {
         return error_response(&MetaError::Unavailable(e.to_string()));
     }
     // A single voter becomes leader immediately, but its metrics take a moment to show it.
-    let until = tokio::time::Instant::now() + ELECTION_TIMEOUT;
-    while app.node.view().leader.is_none() && tokio::time::Instant::now() < until {
-        tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
-    }
+    let mut retries = Backoff::fixed(ELECTION_POLL_INTERVAL).within(ELECTION_TIMEOUT);
+    while app.node.view().leader.is_none() && retries.wait().await {}
     respond(Ok(app.node.view()))
 }
 

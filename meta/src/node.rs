@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -224,7 +225,7 @@ impl MetaNode {
     /// Returns the leader's address, or `None` if this node is the leader. Waits for an election for a
     /// limited time.
     async fn leader(&self) -> Result<Option<String>, MetaError> {
-        let until = Instant::now() + SUBMIT_TIMEOUT;
+        let mut retries = Backoff::fixed(RETRY_DELAY).within(SUBMIT_TIMEOUT);
         loop {
             match tokio::time::timeout(ATTEMPT_TIMEOUT, self.0.raft.ensure_linearizable()).await {
                 Ok(Ok(_)) => return Ok(None),
@@ -238,11 +239,10 @@ impl MetaNode {
                 Ok(Err(RaftError::Fatal(e))) => return Err(MetaError::Unavailable(e.to_string())),
                 Ok(Err(_)) | Err(_) => {}
             }
-            if Instant::now() > until {
+            if !retries.wait().await {
                 let why = "there is no leader: a majority of the nodes is not responding";
                 return Err(MetaError::Unavailable(why.to_string()));
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -258,7 +258,7 @@ impl MetaNode {
         proposal: Proposal,
         forward: bool,
     ) -> Result<ChangeResult, MetaError> {
-        let until = Instant::now() + SUBMIT_TIMEOUT;
+        let mut retries = Backoff::fixed(RETRY_DELAY).within(SUBMIT_TIMEOUT);
         let mut maybe_done = false;
         let mut why = "there is no leader: a majority of the nodes is not responding".to_string();
         loop {
@@ -295,10 +295,9 @@ impl MetaNode {
                     }
                 }
             }
-            if Instant::now() > until {
+            if !retries.wait().await {
                 break;
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
         Err(if maybe_done {
             MetaError::Unknown(why)

@@ -9,7 +9,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// Total timeout for joining a service.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -128,7 +129,7 @@ async fn run_node(
 
 /// Joins the service of the node at `at`, first as a learner and then as a voter.
 async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), NodeRunError> {
-    let until = Instant::now() + JOIN_TIMEOUT;
+    let mut retries = Backoff::fixed(JOIN_RETRY_DELAY).within(JOIN_TIMEOUT);
     let address = address.to_string();
     for step in [
         MemberChange::Add { id, address },
@@ -140,12 +141,11 @@ async fn join(http: &Http, at: &str, id: u64, address: &str) -> Result<(), NodeR
             let Err(e) = sent.await else { break };
             let e = MetaError::from(e);
             if matches!(e, MetaError::Rejected(_) | MetaError::Unauthorized)
-                || Instant::now() > until
+                || !retries.wait().await
             {
                 return Err(NodeRunError::Join(at.to_string(), e));
             }
             tracing::debug!(error = %e, "cannot join yet");
-            tokio::time::sleep(JOIN_RETRY_DELAY).await;
         }
     }
     Ok(())

@@ -25,6 +25,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
@@ -136,12 +137,8 @@ async fn serve(
         }
     }
     // The sessions were killed; give them a moment to send their final error.
-    for _ in 0..100 {
-        if shared.registry.count() == 0 {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    let mut retries = Backoff::fixed(Duration::from_millis(10)).attempts(100);
+    while shared.registry.count() > 0 && retries.wait().await {}
     worker.recorder.hand_over(&worker.catalog());
 }
 

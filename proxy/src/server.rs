@@ -22,7 +22,8 @@ use shard::ShardDirectory;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 use tokio::sync::mpsc;
 use txn::TransactionConfig;
 use txn::cut::ProxyMembership;
@@ -207,29 +208,25 @@ impl Proxy {
             tokio::time::sleep(config.shutdown_delay_s.secs()).await;
         }
         registry.begin_shutdown();
-        let drained = async {
-            while registry.count() > 0 || !recovery.purge_queue.is_idle() {
-                tokio::time::sleep(DRAIN_POLL).await;
+        let mut retries = Backoff::fixed(DRAIN_POLL).within(config.shutdown_timeout_s.secs());
+        while registry.count() > 0 || !recovery.purge_queue.is_idle() {
+            if !retries.wait().await {
+                let sessions = registry.count();
+                tracing::warn!(
+                    sessions,
+                    "proxy.shutdown_timeout_s expired; killing the remaining sessions"
+                );
+                return;
             }
-        };
-        let limit = config.shutdown_timeout_s.secs();
-        if tokio::time::timeout(limit, drained).await.is_err() {
-            let sessions = registry.count();
-            tracing::warn!(
-                sessions,
-                "proxy.shutdown_timeout_s expired; killing the remaining sessions"
-            );
         }
     }
 
     /// Kills all sessions and waits up to `grace` for the workers to exit.
     pub fn stop(self, grace: Duration) {
         self.shared.registry.kill_all();
-        let until = Instant::now() + grace;
+        let mut retries = Backoff::fixed(Duration::from_millis(5)).within(grace);
         for t in self.threads {
-            while !t.is_finished() && Instant::now() < until {
-                std::thread::sleep(Duration::from_millis(5));
-            }
+            while !t.is_finished() && retries.wait_blocking() {}
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::server::connections::{Role, ShardConns};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// How often mismatches are rechecked before they count as different.
 const RECHECK_ROUNDS: u32 = 10;
@@ -201,11 +202,12 @@ impl VerifyPass {
 
     /// Fails if there are too many mismatches, after giving catch-up time to copy a burst of changes.
     async fn limit_mismatches(&mut self, streams: &StreamStates) -> Result<(), ReshardError> {
-        for _ in 0..RECHECK_ROUNDS {
+        let mut retries = Backoff::fixed(RECHECK_PAUSE).attempts(RECHECK_ROUNDS + 1);
+        while let Some(pause) = retries.next_pause() {
             if self.mismatches.len() <= MISMATCHES_MAX {
                 return Ok(());
             }
-            tokio::time::sleep(RECHECK_PAUSE).await;
+            tokio::time::sleep(pause).await;
             self.mismatches = self.verifier.recheck(&self.mismatches).await?;
         }
         collisions::check(&self.verifier.shared, streams, &self.mismatches).await?;

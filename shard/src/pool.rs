@@ -24,6 +24,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// Interval at which a pool with waiters polls for expired deferrals and unused pipelines.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -302,6 +303,7 @@ impl ShardPool {
                 return moved;
             }
         }
+        let mut retries = Backoff::fixed(SERVER_FULL_PAUSE).until(started + self.limits().wait);
         loop {
             let conn = ServerConn::connect(&login, class, fresh.clone(), prepared_max).await;
             // Other proxies shrink their pools within seconds when this one is new.
@@ -309,10 +311,9 @@ impl ShardPool {
                 conn,
                 Err(ShardError::Unusable(AvailabilityError::ServerFull { .. }))
             );
-            if !is_full || started.elapsed() >= self.limits().wait {
+            if !is_full || !retries.wait().await {
                 return conn;
             }
-            tokio::time::sleep(SERVER_FULL_PAUSE).await;
         }
     }
 

@@ -15,6 +15,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// The name of the management account and of its database.
 pub(super) const OWNER: &str = "shardwright";
@@ -195,6 +196,7 @@ pub(super) fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Resul
         install(dir, &server)?;
     }
     let until = Instant::now() + START_TIMEOUT;
+    let mut retries = Backoff::fixed(Duration::from_millis(200)).until(until);
     // Another process may take the port, and the children of a killed server keep its memory for a moment.
     loop {
         let port = saved
@@ -206,10 +208,10 @@ pub(super) fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Resul
             return Ok(Server { name, port });
         }
         let log = std::fs::read_to_string(server.join("log")).unwrap_or_default();
-        if Instant::now() > until || !log.contains("in use") && !log.contains("already exists") {
+        let is_transient = log.contains("in use") || log.contains("already exists");
+        if !is_transient || !retries.wait_blocking() {
             bail!("shard {name} failed to start:\n{log}");
         }
-        std::thread::sleep(Duration::from_millis(200));
     }
 }
 
@@ -231,14 +233,14 @@ fn try_start(server: &Path, port: u16, until: Instant) -> Result<bool> {
     let mut child = postgres.spawn().context("postgres")?;
     let pid = child.id().to_string();
     std::fs::write(server.join("pid"), &pid)?;
-    while child.try_wait()?.is_none() && Instant::now() < until {
+    let mut retries = Backoff::fixed(Duration::from_millis(20)).until(until);
+    while retries.wait_blocking() && child.try_wait()?.is_none() {
         let state = std::fs::read_to_string(data.join("postmaster.pid")).unwrap_or_default();
         if state.lines().next() == Some(&pid) && state.lines().any(|line| line.trim() == "ready") {
             // A server does not start beside the zombie of its predecessor.
             std::thread::spawn(move || child.wait());
             return Ok(true);
         }
-        std::thread::sleep(Duration::from_millis(20));
     }
     Ok(false)
 }

@@ -8,7 +8,8 @@ use anyhow::{Result, anyhow, bail};
 use meta_client::http::Http;
 use meta_client::token;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// File in a replica's directory that records that it was added, so that a removed one stays removed.
 const ADDED_FILE: &str = "added";
@@ -105,7 +106,7 @@ async fn wait_until_ready(
     admin: &str,
     replicas: &[Server],
 ) -> Result<Vec<InstanceView>> {
-    let until = Instant::now() + READY_TIMEOUT;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(READY_TIMEOUT);
     // Replicas that are quarantined, or that the user has added, may never become ready.
     let is_pending = |i: &&InstanceView| {
         let is_ours = i.name.ends_with("-1") || replicas.iter().any(|r| address(r) == i.address);
@@ -117,14 +118,13 @@ async fn wait_until_ready(
         let Some(pending) = all.iter().find(is_pending) else {
             return Ok(all);
         };
-        if Instant::now() > until {
+        if !retries.wait().await {
             bail!(
                 "instance {} did not become ready: {}",
                 pending.name,
                 pending.status()
             );
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

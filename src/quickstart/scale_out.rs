@@ -11,7 +11,8 @@ use meta_client::http::Http;
 use meta_client::token;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// Timeout for an admin request. Adding a shard inspects it and creates every table on it.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
@@ -151,30 +152,28 @@ async fn may_be_added(http: &Http, admin: &str, name: &str) -> bool {
 
 /// Waits until no new shard is receiving the reference tables; only one can be added at a time.
 async fn wait_for_pending_shards(http: &Http, admin: &str) -> Result<()> {
-    let until = Instant::now() + JOIN_TIMEOUT;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(JOIN_TIMEOUT);
     loop {
         let jobs: Vec<ReshardView> = http.get(admin, "/v1/reshards", REQUEST_TIMEOUT).await?;
         let joins = |r: &ReshardView| r.adds_shard && !r.is_cut_over();
-        if !jobs.iter().any(joins) || Instant::now() > until {
+        if !jobs.iter().any(joins) || !retries.wait().await {
             return Ok(());
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Waits until the shard serves statements.
 pub(super) async fn wait_for(http: &Http, admin: &str, name: &str) -> Result<()> {
-    let until = Instant::now() + JOIN_TIMEOUT;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(JOIN_TIMEOUT);
     loop {
         let shards: Vec<ShardView> = http.get(admin, "/v1/shards", REQUEST_TIMEOUT).await?;
         if shards.iter().any(|s| s.name == name) {
             return wait_for_pending_shards(http, admin).await;
         }
-        if Instant::now() > until {
+        if !retries.wait().await {
             bail!(
                 "shard {name} is still waiting for the reference tables; see: shardctl reshard status"
             );
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -8,7 +8,8 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// File that records the first port to try, so that shards added later use it too.
 pub(super) const PORTS_FROM_FILE: &str = "server_ports_from";
@@ -121,13 +122,12 @@ pub(crate) fn stop_all(dir: &Path) -> Result<()> {
 fn stop(shards: &[PathBuf]) -> Result<()> {
     let pids: Vec<_> = shards.iter().filter_map(|d| pid_of(d)).collect();
     pids.iter().for_each(|p| terminate(*p));
-    let until = Instant::now() + STOP_TIMEOUT;
+    let mut retries = Backoff::fixed(Duration::from_millis(20)).within(STOP_TIMEOUT);
     for pid in pids {
         while is_running(pid) {
-            if Instant::now() > until {
+            if !retries.wait_blocking() {
                 bail!("timed out waiting for the shard server with PID {pid} to exit");
             }
-            std::thread::sleep(Duration::from_millis(20));
         }
     }
     Ok(())
@@ -400,7 +400,7 @@ pub(super) fn port_in(file: &Path) -> Option<u16> {
 
 /// Waits until the server accepts connections. Returns false if it exited because its port was taken.
 fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Result<bool> {
-    let until = Instant::now() + START_TIMEOUT;
+    let mut retries = Backoff::fixed(Duration::from_millis(30)).within(START_TIMEOUT);
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], server.port));
     let shard_dir = server.number.dir(dir);
     // The PID file is written after the port is bound, so without it the listener is some other server.
@@ -415,10 +415,9 @@ fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Resul
             let _ = std::fs::remove_file(shard_dir.join("port"));
             return Ok(false);
         }
-        if ended || Instant::now() > until {
+        if ended || !retries.wait_blocking() {
             bail!(failed_to_start(server.number, dir));
         }
-        std::thread::sleep(Duration::from_millis(30));
     }
     Ok(true)
 }

@@ -33,7 +33,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 use txn::recovery_service::RecoveryService;
 
 /// How long sessions may take to close once they are killed, or an interrupted start to finish.
@@ -219,13 +220,11 @@ async fn free_address(config: &Config) -> Result<SocketAddr> {
     } else {
         (config.proxy.listen, "proxy.listen")
     };
-    let until = Instant::now() + ADDRESS_RELEASE_TIMEOUT;
+    let mut retries = Backoff::fixed(Duration::from_millis(50)).within(ADDRESS_RELEASE_TIMEOUT);
     loop {
         match proxy::check_free(address) {
             Ok(()) => return Ok(address),
-            Err(e) if e.kind() == std::io::ErrorKind::AddrInUse && Instant::now() < until => {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
+            Err(e) if e.kind() == std::io::ErrorKind::AddrInUse && retries.wait().await => {}
             Err(e) => bail!("cannot listen on {address} ({setting}): {e}"),
         }
     }

@@ -10,7 +10,8 @@ use shard::ShardDirectory;
 use sql::shard_by::{Rule, parse_rule};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// How long an admin command waits for this proxy to have a handle for every shard.
 const SHARDS_TIMEOUT: Duration = Duration::from_secs(4);
@@ -130,12 +131,11 @@ impl Cluster {
         };
         let timeouts = peers.timeouts(statements);
         peers.wait_for_epoch(&wanted, timeouts).await?;
-        let until = Instant::now() + SHARDS_TIMEOUT;
+        let mut retries = Backoff::fixed(SHARDS_POLL_INTERVAL).within(SHARDS_TIMEOUT);
         while !self.has_shards() {
-            if Instant::now() > until {
+            if !retries.wait().await {
                 return Err(EpochWaitError::ShardsUnreachable);
             }
-            tokio::time::sleep(SHARDS_POLL_INTERVAL).await;
         }
         Ok(())
     }

@@ -9,7 +9,8 @@ use futures_util::{StreamExt, stream};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use shard::Login;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 use txn::undo::retention::missing_triggers;
 
 /// Maximum lag of a metadata node, in log entries, before it is reported.
@@ -55,10 +56,9 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     }
     let epoch = cluster.catalog().epoch;
     if let Ok(mut list) = cluster.meta.proxies().await {
-        let until = Instant::now() + PROXY_REPORT;
-        while list.iter().any(|p| is_behind(p, epoch)) && Instant::now() < until {
+        let mut retries = Backoff::fixed(PROXY_REPORT / PROXY_REPORT_POLLS).within(PROXY_REPORT);
+        while list.iter().any(|p| is_behind(p, epoch)) && retries.wait().await {
             // The proxy may have the latest epoch without having reported it yet.
-            tokio::time::sleep(PROXY_REPORT / PROXY_REPORT_POLLS).await;
             list = cluster.meta.proxies().await.unwrap_or(list);
         }
         proxies(&list, epoch, &mut out);

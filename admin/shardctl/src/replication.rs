@@ -11,6 +11,7 @@ use admin_types::shard::ShardView;
 use catalog::ChangeResult;
 use catalog::replication::PrimaryChangePhase;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long to wait for a step that shows no progress.
@@ -22,24 +23,24 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Paces a polling loop, and ends it when nothing happens for too long.
 pub(crate) struct Poller {
-    last_progress: Instant,
+    retries: supervisor::Retries,
 }
 
 impl Poller {
     pub(crate) fn new() -> Self {
         Self {
-            last_progress: Instant::now(),
+            retries: Backoff::fixed(POLL_INTERVAL).within(STALL_TIMEOUT),
         }
     }
 
     /// Restarts the timeout.
     pub(crate) fn progressed(&mut self) {
-        self.last_progress = Instant::now();
+        *self = Self::new();
     }
 
     /// Waits for the next poll. After the timeout, fails with `pending`, which describes the current state.
-    pub(crate) async fn pause(&self, pending: &str) -> Result<(), CliError> {
-        if self.last_progress.elapsed() > STALL_TIMEOUT {
+    pub(crate) async fn pause(&mut self, pending: &str) -> Result<(), CliError> {
+        if !self.retries.wait().await {
             let text = format!(
                 "stopped waiting after {} s, but the cluster keeps trying: {pending}; see `shardctl instance \
                  list` and `shardctl inspect`",
@@ -47,7 +48,6 @@ impl Poller {
             );
             return Err(CliError { text, code: 3 });
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
         Ok(())
     }
 }
@@ -139,18 +139,17 @@ impl Submitted {
 /// Waits briefly until a new primary serves and its acknowledging replicas are confirmed, so that the next
 /// maintenance step finds the shard protected.
 pub(crate) async fn wait_until_settled(client: &Client, shard: &str) -> Result<(), CliError> {
-    let until = Instant::now() + SETTLE_TIMEOUT;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(SETTLE_TIMEOUT);
     let is_pending =
         |i: &InstanceView| i.shard == shard && !i.ready && (i.is_primary() || i.acknowledges);
     while let Some(pending) = instances(client).await?.into_iter().find(is_pending) {
-        if Instant::now() > until {
+        if !retries.wait().await {
             say(
                 client,
                 &format!("note: {} is still {}", pending.name, pending.status()),
             );
             break;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

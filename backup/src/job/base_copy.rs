@@ -13,6 +13,7 @@ use ha::snapshot::{ServerSnapshot, SnapshotError, SnapshotPurpose, StatementSink
 use shard::{GtidSet, Login};
 use std::cell::Cell;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How far behind a replica may be, and how long it gets to reach the start of the backup's binlog.
@@ -73,17 +74,16 @@ async fn current_replica<'s>(
         .filter(is_current)
         .min_by_key(|replica| replica.acknowledges)?;
     let mut server = cx.shared.connect(shard, replica).await.ok()?;
-    let until = Instant::now() + LAG_MAX;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(LAG_MAX);
     while !timeout(REQUEST_TIMEOUT, server.executed())
         .await
         .ok()?
         .ok()?
         .contains(start)
     {
-        if Instant::now() > until {
+        if !retries.wait().await {
             return None;
         }
-        sleep(POLL_INTERVAL).await;
     }
     Some(replica)
 }

@@ -9,6 +9,7 @@ use shard::{GtidSet, ServerConn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 use txn::cut::PositionReader;
 
 const ATTEMPTS_MAX: u32 = 150;
@@ -32,7 +33,8 @@ pub(super) async fn take(
     reader: &mut PositionReader,
 ) -> Result<ClusterCut, BackupError> {
     let mut why = "";
-    for attempt in 0..ATTEMPTS_MAX {
+    let mut retries = Backoff::fixed(PAUSE).attempts(ATTEMPTS_MAX);
+    for attempt in 0.. {
         let catalog = cx.shared.catalog();
         let has_ddl = catalog
             .jobs
@@ -67,7 +69,9 @@ pub(super) async fn take(
                 Err(error) => return Err(error.into()),
             }
         }
-        tokio::time::sleep(PAUSE).await;
+        if !retries.wait().await {
+            break;
+        }
     }
     Err(failed(format!("no consistent cut: {why}")))
 }

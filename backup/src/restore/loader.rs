@@ -16,7 +16,8 @@ use ha::snapshot::{ACCOUNT_OBJECT, is_definer};
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
 use std::collections::{BTreeMap, HashSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// The size at which events are sent.
 const PACKET_BYTES: usize = 1 << 20;
@@ -161,16 +162,11 @@ fn names_recreated_role(statement: &[u8]) -> bool {
 /// Repeats a statement that does not get its tables. A cutover renames them with NOWAIT, which fails whenever
 /// one of InnoDB's background threads is using them.
 async fn run_patiently(conn: &mut InstanceConn, sql: &[u8]) -> Result<(), InstanceError> {
-    let until = Instant::now() + LOCK_RETRY_TIME;
+    let mut retries = Backoff::fixed(LOCK_RETRY_PAUSE).within(LOCK_RETRY_TIME);
     loop {
         match conn.conn.query_drop(sql).await.map_err(InstanceError::from) {
             Err(e)
-                if e.code() == Some(LOCK_WAIT_TIMEOUT)
-                    && conn.mariadb
-                    && Instant::now() < until =>
-            {
-                tokio::time::sleep(LOCK_RETRY_PAUSE).await
-            }
+                if e.code() == Some(LOCK_WAIT_TIMEOUT) && conn.mariadb && retries.wait().await => {}
             done => return done,
         }
     }

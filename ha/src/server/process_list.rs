@@ -7,6 +7,7 @@ use super::{InstanceConn, InstanceError, NamedValues, PROBE_TIMEOUT};
 use crate::observation::SlowCommit;
 use shard::GtidSet;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// How often the threads of a server that commits nothing are listed.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -197,12 +198,11 @@ impl InstanceConn {
 
     /// Also waits until that receiver has noticed the kill, because STOP REPLICA would cancel it.
     pub(super) async fn end_receiver_without_space(&mut self) -> Result<(), InstanceError> {
-        let until = Instant::now() + KILL_TIMEOUT;
+        let mut retries = Backoff::fixed(KILL_POLL_INTERVAL).within(KILL_TIMEOUT);
         while self.kill_receiver_without_space().await? {
-            if Instant::now() > until {
+            if !retries.wait().await {
                 return Err(InstanceError::Timeout);
             }
-            tokio::time::sleep(KILL_POLL_INTERVAL).await;
         }
         Ok(())
     }

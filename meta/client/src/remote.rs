@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 use tokio::sync::{Notify, watch};
 
 /// Total timeout of a call, across all nodes.
@@ -284,6 +285,7 @@ impl RemoteMeta {
         Fut: Future<Output = Result<R, HttpError>>,
     {
         let until = Instant::now() + time;
+        let mut retries = Backoff::fixed(RETRY_DELAY).within(time.saturating_sub(RETRY_DELAY));
         let endpoints = &self.0.config.endpoints;
         let mut failed: Option<MetaError> = None;
         loop {
@@ -310,11 +312,10 @@ impl RemoteMeta {
                     break;
                 }
             }
-            if Instant::now() + RETRY_DELAY > until {
+            if !retries.wait().await {
                 let none = || MetaError::Unavailable("no endpoint is configured".to_string());
                 return Err(failed.unwrap_or_else(none));
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 

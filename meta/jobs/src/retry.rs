@@ -3,6 +3,7 @@
 use catalog::{Change, Command, Job, JobLease, JobTransition};
 use meta_client::MetaService;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// The pause after the first failed attempt; it doubles up to [`DELAY_MAX`].
 const DELAY_MIN: Duration = Duration::from_millis(500);
@@ -53,7 +54,7 @@ pub async fn retry_job(
             .job_leases()
             .any(|current| current == lease)
     };
-    let mut delay = DELAY_MIN;
+    let mut backoff = Backoff::doubling(DELAY_MIN, DELAY_MAX);
     for number in 1.. {
         if !is_held() {
             break;
@@ -65,8 +66,7 @@ pub async fn retry_job(
             Err(error) => error,
         };
         record_failure(meta, lease, &error).await;
-        tokio::time::sleep(delay).await;
-        delay = DELAY_MAX.min(delay * 2);
+        backoff.pause().await;
     }
     supervisor::succeeded();
 }

@@ -8,7 +8,7 @@ use meta_client::MetaError;
 use meta_client::http::needs_upgrade;
 use openraft::error::{ClientWriteError, RaftError};
 use std::time::Duration;
-use tokio::time::Instant;
+use supervisor::Backoff;
 
 /// How long a new leader waits for the first heartbeat of a proxy, which carries its format.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_300);
@@ -111,11 +111,9 @@ impl MetaNode {
 
     /// Waits briefly for the proxies whose format is in doubt to send a heartbeat.
     async fn heartbeats(&self, format: u32) {
-        let until = Instant::now() + HEARTBEAT_TIMEOUT;
+        let mut retries = Backoff::fixed(RETRY_DELAY).within(HEARTBEAT_TIMEOUT);
         let is_waiting = || self.older_proxies(format).iter().any(|p| p.1.is_none());
-        while is_waiting() && Instant::now() < until {
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
+        while is_waiting() && retries.wait().await {}
     }
 
     /// Fails if the node at `address` has another id than `id`, or may be unable to read the catalog.

@@ -10,6 +10,7 @@ use peers::{CallRefused, PeerError};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::{sleep, timeout};
 
 /// How long a statement waits for the confirmation of its explicit ids.
@@ -146,7 +147,7 @@ impl Sequences {
         let mut leased = leased.unwrap_or_default();
         let mut is_stale = leased.next < end;
         let mut confirmed = BTreeSet::new();
-        let mut poll = POLL_MIN;
+        let mut backoff = Backoff::doubling(POLL_MIN, POLL_MAX);
         let mut fence_poll = Duration::ZERO;
         loop {
             if is_stale {
@@ -174,8 +175,7 @@ impl Sequences {
                 sleep(std::mem::replace(&mut fence_poll, FENCE_POLL)).await;
             } else if sum.in_use || is_stale {
                 *why = "it was generated for a statement that is still running".to_string();
-                sleep(poll).await;
-                poll = (poll * 2).min(POLL_MAX);
+                backoff.pause().await;
             } else {
                 return Ok(());
             }

@@ -16,6 +16,7 @@ use router::plan::ddl::steps::shards_of;
 use shard::{ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 use txn::undo::policy::is_set_up_ahead;
 use txn::undo::retention::{renew_all, trust_period};
 
@@ -43,7 +44,7 @@ impl Worker {
         let interval = trust_period(self.shared.transactions.undo_log_retention()) / 2;
         let mut updates = self.shared.meta.watch();
         let mut settled = updates.borrow_and_update().clone();
-        let mut retry = RETRY_MIN;
+        let mut backoff = Backoff::doubling(RETRY_MIN, interval);
         let mut renew_at = Instant::now();
         let mut poll = self
             .shared
@@ -75,16 +76,14 @@ impl Worker {
                 poll.record(SharedPoll::ANY_EPOCH, is_complete);
             }
             let pause = if is_complete {
-                retry = RETRY_MIN;
+                backoff.reset();
                 supervisor::succeeded();
                 if pass == Pass::Renew {
                     renew_at = began + interval;
                 }
                 renew_at.saturating_duration_since(Instant::now())
             } else {
-                let pause = retry.min(interval);
-                retry = pause * 2;
-                pause
+                backoff.next_pause()
             };
             let _ = tokio::time::timeout(pause, updates.changed()).await;
             settled = self.shared.catalog();

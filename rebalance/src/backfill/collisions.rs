@@ -7,7 +7,7 @@ use crate::backfill::row_diff::Mismatch;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::Instant;
+use supervisor::Backoff;
 
 /// Limit on the mismatches that are examined.
 const EXAMINED_MAX: usize = 20;
@@ -42,7 +42,7 @@ pub(crate) async fn check(
 
 /// Waits until the shadow tables have the changes that were committed before the call.
 async fn catch_up(shared: &SharedState, streams: &StreamStates) -> Result<(), ReshardError> {
-    let until = Instant::now() + CATCH_UP_TIMEOUT;
+    let mut retries = Backoff::fixed(CATCH_UP_POLL).within(CATCH_UP_TIMEOUT);
     for (source, stream) in streams {
         let end = shared
             .servers
@@ -51,10 +51,9 @@ async fn catch_up(shared: &SharedState, streams: &StreamStates) -> Result<(), Re
             .binlog_position()
             .await?;
         while end.as_ref().is_some_and(|end| *stream.seen.borrow() < *end) {
-            if Instant::now() > until {
+            if !retries.wait().await {
                 return Err(ReshardError::new("rows change faster than they are copied"));
             }
-            tokio::time::sleep(CATCH_UP_POLL).await;
         }
     }
     Ok(())

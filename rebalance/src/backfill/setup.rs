@@ -16,7 +16,8 @@ use shard::{BinlogPosition, ResumePoint, ServerConn};
 use sql::Flavor;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// How long to wait for XA branches that were prepared before the start position.
 const PREPARED_TIMEOUT: Duration = Duration::from_secs(60);
@@ -169,16 +170,16 @@ async fn start_point(conn: &mut ServerConn) -> Result<ResumePoint, ReshardError>
     }
     // Rows of prepared branches are in the binlog before this position, but not yet visible.
     let before = conn.prepared_branches().await?;
-    let until = Instant::now() + PREPARED_TIMEOUT;
+    let mut retries = Backoff::fixed(PREPARED_POLL).within(PREPARED_TIMEOUT);
     loop {
         let now = conn.prepared_branches().await?;
         match before.iter().find(|b| now.contains(b)) {
             None => return Ok(point),
-            Some([.., name]) if Instant::now() > until => {
+            Some([.., name]) if !retries.wait().await => {
                 let text = format!("a transaction is still prepared on {}: {name}", conn.shard);
                 return Err(ReshardError::new(text));
             }
-            Some(_) => tokio::time::sleep(PREPARED_POLL).await,
+            Some(_) => {}
         }
     }
 }

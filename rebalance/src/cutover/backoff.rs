@@ -2,6 +2,7 @@
 //! statements on the tables are buffered.
 
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 
 /// Pause before the second attempt, so that buffered statements can finish; it doubles with each attempt.
@@ -13,7 +14,7 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 /// The backoff state of one job's cutover attempts in one direction.
 pub(crate) struct AttemptSchedule {
     next: Instant,
-    pause: Duration,
+    backoff: Backoff,
     transactions_wait: Duration,
     /// When an attempt last failed because of open transactions.
     blocked: Option<Instant>,
@@ -25,7 +26,7 @@ impl AttemptSchedule {
     pub(crate) fn new() -> Self {
         Self {
             next: Instant::now(),
-            pause: PAUSE,
+            backoff: Backoff::doubling(PAUSE, PAUSE_MAX),
             transactions_wait: FIRST_WAIT,
             blocked: None,
             pause_ms_max: 0,
@@ -36,7 +37,7 @@ impl AttemptSchedule {
     pub(crate) fn follow_limit(&mut self, pause_ms_max: u32) {
         if pause_ms_max > self.pause_ms_max {
             self.next = Instant::now();
-            self.pause = PAUSE;
+            self.backoff.reset();
         }
         self.pause_ms_max = pause_ms_max;
     }
@@ -47,8 +48,7 @@ impl AttemptSchedule {
 
     /// Postpones the next attempt after a failure of any kind.
     pub(crate) fn back_off(&mut self) {
-        self.next = Instant::now() + self.pause;
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        self.next = Instant::now() + self.backoff.next_pause();
     }
 
     /// Records that transactions did not end in time. The next attempt waits longer; otherwise an application
@@ -56,7 +56,7 @@ impl AttemptSchedule {
     pub(crate) fn record_blocked(&mut self, pause_max: Duration) {
         if self.transactions_wait < pause_max / 2 {
             // The attempt was short, so reset the backoff.
-            self.pause = PAUSE;
+            self.backoff.reset();
         }
         self.blocked = Some(Instant::now());
         self.transactions_wait = self.transactions_wait.saturating_mul(2);

@@ -12,7 +12,7 @@ use catalog::{Catalog, Reshard, ShardId, Table, TableName};
 use schema::size::table_size;
 use shard::ServerConn;
 use std::time::Duration;
-use tokio::time::Instant;
+use supervisor::Backoff;
 
 /// How long a job retries an external server after cutover before it may end without that server.
 const EXTERNAL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -99,12 +99,11 @@ pub(crate) async fn rename_with_retries(
     reshard: &Reshard,
     report: &ProgressReporter,
 ) {
-    let until = Instant::now() + EXTERNAL_TIMEOUT;
+    let mut retries = Backoff::fixed(RETRY_PAUSE).within(EXTERNAL_TIMEOUT);
     while let Err(error) = rename_on_all(of, reshard).await {
         report.publish_error(&error).await;
-        if Instant::now() > until || of.0.check_driver().await.is_err() {
+        if of.0.check_driver().await.is_err() || !retries.wait().await {
             return;
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

@@ -31,6 +31,7 @@ use schema::insert_fence;
 use shard::{BinlogPosition, ServerConn};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 
 /// Pause before retrying a table that is in use.
@@ -329,12 +330,11 @@ impl<'r> Cutover<'r> {
                     return Ok(());
                 }
                 let sql = format!("RENAME TABLE {}", pairs.join(", "));
+                let mut retries = Backoff::fixed(IN_USE_PAUSE).until(until);
                 loop {
                     match conn.run(&sql).await.map_err(ReshardError::from) {
                         Ok(_) => return Ok(()),
-                        Err(e) if e.is_lock_conflict() && Instant::now() < until => {
-                            tokio::time::sleep(IN_USE_PAUSE).await;
-                        }
+                        Err(e) if e.is_lock_conflict() && retries.wait().await => {}
                         Err(e) => return Err(e),
                     }
                 }
@@ -433,6 +433,7 @@ impl<'r> Cutover<'r> {
     ) -> Result<(), ReshardError> {
         let mut last = self.log_positions().await?;
         self.check_servers().await?;
+        let mut retries = Backoff::fixed(CATCH_UP_POLL).until(until);
         for (shard, stream) in self.streams {
             let last = last.remove(shard).flatten();
             let last = last.ok_or_else(|| ReshardError::new("the binary log is disabled"))?;
@@ -440,12 +441,11 @@ impl<'r> Cutover<'r> {
                 if let Some(error) = stream.failed.borrow().clone() {
                     return Err(error);
                 }
-                if Instant::now() > until {
+                if !retries.wait().await {
                     return Err(ReshardError::new(
                         "the final changes were not copied in time",
                     ));
                 }
-                tokio::time::sleep(CATCH_UP_POLL).await;
             }
         }
         Ok(())

@@ -5,6 +5,7 @@ use crate::ReshardError;
 use crate::model::copy_plan::CopyPlan;
 use shard::ServerConn;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 
@@ -21,10 +22,11 @@ pub(crate) async fn stop_capture(
     if !conn.engine.has_undo_log() || !has_undo_tables(conn).await? {
         return Ok(());
     }
+    let mut retries = Backoff::fixed(NEEDED_PAUSE).until(until);
     for table in &plan.tables {
         loop {
             let why = match disable_undo_log(conn, &table.name).await? {
-                UndoSetup::Busy(why) if Instant::now() < until => why,
+                UndoSetup::Busy(why) if retries.wait().await => why,
                 UndoSetup::Busy(why) | UndoSetup::Refused(why) => {
                     let name = &table.name;
                     return Err(ReshardError::new(format!(
@@ -34,7 +36,6 @@ pub(crate) async fn stop_capture(
                 _ => break,
             };
             tracing::debug!(table = %table.name, why, "before images are still needed");
-            tokio::time::sleep(NEEDED_PAUSE).await;
         }
     }
     Ok(())

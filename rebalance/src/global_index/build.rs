@@ -19,6 +19,7 @@ use router::plan::global_keys::{GlobalKeys, KeyTuple, RowValues, TrackedKey};
 use shard::ServerConn;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 
 /// How long the build may make no progress because of row locks or throttling, before it fails.
@@ -42,7 +43,7 @@ pub(super) struct BuildPace {
 impl BuildPace {
     /// Waits while a server is overloaded, a replica lags, or the table is being cut over.
     pub(super) async fn wait(&mut self) -> Result<(), IndexError> {
-        let until = Instant::now() + STALL_TIMEOUT;
+        let mut retries = Backoff::fixed(THROTTLE_POLL).within(STALL_TIMEOUT);
         loop {
             self.throttle.refresh(&ReshardLimits::default()).await;
             let catalog = self.servers.meta.watch().borrow().clone();
@@ -52,12 +53,11 @@ impl BuildPace {
             let Some(why) = self.throttle.busy.as_deref().or(cutover) else {
                 return Ok(());
             };
-            if Instant::now() > until {
+            if !retries.wait().await {
                 return Err(
                     ReshardError::new(format!("the index build is throttled: {why}")).into(),
                 );
             }
-            tokio::time::sleep(THROTTLE_POLL).await;
         }
     }
 }

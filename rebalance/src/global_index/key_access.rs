@@ -12,7 +12,7 @@ use router::plan::global_keys::{GlobalKeys, KeyTuple, OwnerHint, RowValues, Trac
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use supervisor::Backoff;
 
 /// The most values that are locked at once; the server compares each row with all of them.
 pub(super) const LOCKED_VALUES_MAX: usize = 100;
@@ -215,7 +215,7 @@ impl KeyAccess {
 
     /// Waits until the provisional commits that exist now are final or undone.
     pub(super) async fn wait_for_provisional_commits(&mut self) -> Result<(), IndexError> {
-        let until = Instant::now() + PROVISIONAL_TIMEOUT;
+        let mut retries = Backoff::fixed(PROVISIONAL_POLL).within(PROVISIONAL_TIMEOUT);
         let mut shards = self.rows.shards();
         shards.extend(self.entries.iter().flat_map(KeyReader::shards));
         shards.sort_unstable();
@@ -230,13 +230,12 @@ impl KeyAccess {
         for (shard, mut branches) in pending {
             let conn = self.conns.on(shard).await?;
             while let Some(gid) = branches.first() {
-                if Instant::now() > until {
+                if !retries.wait().await {
                     let shard = &conn.shard;
                     let text =
                         format!("transaction {gid} is in doubt on {shard}; see shardctl txn list");
                     return Err(ReshardError::new(text).into());
                 }
-                tokio::time::sleep(PROVISIONAL_POLL).await;
                 let now = conn.provisional_branches().await?;
                 branches.retain(|gid| now.contains(gid));
             }

@@ -20,6 +20,7 @@ use meta_client::clock::now_ms;
 use shard::ServerConn;
 use shard::account::kill_other_sessions;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 use txn::in_doubt;
 
@@ -251,6 +252,7 @@ impl LeavingShard {
         until: Instant,
     ) -> Result<(), ReshardError> {
         let sql = format!("LOCK TABLES {tables}");
+        let mut retries = Backoff::fixed(WAIT_POLL).until(until);
         loop {
             match try_lock(servers, self.shard, &mut self.conn, &sql).await {
                 Ok(()) => {
@@ -258,13 +260,13 @@ impl LeavingShard {
                     return Ok(());
                 }
                 Err(e) if !e.is_lock_conflict() => return Err(e),
-                Err(_) if Instant::now() > until => {
+                Err(_) if !retries.wait().await => {
                     let shard = &self.conn.shard;
                     return Err(ReshardError::in_use(format!(
                         "a transaction on {shard} still uses reference tables"
                     )));
                 }
-                Err(_) => tokio::time::sleep(WAIT_POLL).await,
+                Err(_) => {}
             }
         }
     }
@@ -276,12 +278,14 @@ impl LeavingShard {
         catalog: &Catalog,
         until: Instant,
     ) -> Result<(), ReshardError> {
-        loop {
-            match unresolved_transaction(servers, catalog, self.shard, Duration::ZERO).await {
-                None => return Ok(()),
-                Some(_) if Instant::now() < until => tokio::time::sleep(WAIT_POLL).await,
-                Some(why) => return Err(ReshardError::new(why)),
+        let mut retries = Backoff::fixed(WAIT_POLL).until(until);
+        while let Some(why) =
+            unresolved_transaction(servers, catalog, self.shard, Duration::ZERO).await
+        {
+            if !retries.wait().await {
+                return Err(ReshardError::new(why));
             }
         }
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use std::collections::btree_map::Entry;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// Idle time after which connections are closed: catch-up can last for days.
 const IDLE_MAX: Duration = Duration::from_secs(60);
@@ -224,21 +225,21 @@ impl Servers {
 
     async fn kill_others(&self, conn: &mut ServerConn, roles: &[Role]) -> Result<(), ReshardError> {
         let locks = Vec::from_iter(roles.iter().map(|r| r.name(self.job)));
-        let until = Instant::now() + KILL_TIMEOUT;
+        let mut retries = Backoff::fixed(KILL_POLL).within(KILL_TIMEOUT);
         loop {
             let threads = conn.internal_lock_holders(&locks).await?;
             if threads.is_empty() {
                 return Ok(());
             }
-            if Instant::now() > until {
+            let Some(pause) = retries.next_pause() else {
                 return Err(still_connected(self.job, conn));
-            }
+            };
             self.check_driver().await?;
             for thread in threads {
                 // The connection may have ended already.
                 let _ = conn.kill_connection(thread).await;
             }
-            tokio::time::sleep(KILL_POLL).await;
+            tokio::time::sleep(pause).await;
         }
     }
 }

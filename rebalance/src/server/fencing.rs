@@ -9,6 +9,7 @@ use shard::ShardDirectory;
 use shard::account::ManagementConn;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// How often, and at what interval, the connections of deregistered proxies are killed until they have ended.
 const FENCE_ATTEMPTS: u32 = 10;
@@ -26,11 +27,12 @@ pub async fn fence_deregistered_proxies(
 ) -> Result<(), ReshardError> {
     let servers = Servers::without_job(meta, directory);
     let mut fence = Fence::open(&servers, shards).await?;
-    for _ in 1..FENCE_ATTEMPTS {
+    let mut retries = Backoff::fixed(FENCE_RETRY).attempts(FENCE_ATTEMPTS);
+    while let Some(pause) = retries.next_pause() {
         if fence.end_deregistered(&servers).await?.is_none() {
             return Ok(());
         }
-        tokio::time::sleep(FENCE_RETRY).await;
+        tokio::time::sleep(pause).await;
     }
     fence.fence_deregistered(&servers).await
 }

@@ -10,6 +10,7 @@ use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// Maximum number of polls for the connections of an account that is being dropped.
 const KILL_ROUNDS: u32 = 50;
@@ -93,7 +94,8 @@ impl ManagementConn {
             "SELECT ID FROM information_schema.PROCESSLIST WHERE USER IN ({})",
             list.join(", ")
         );
-        for _ in 0..KILL_ROUNDS {
+        let mut retries = Backoff::fixed(KILL_PAUSE).attempts(KILL_ROUNDS);
+        while retries.next_attempt().await {
             let threads = if self.has_grants() {
                 self.column(&sql).await?
             } else {
@@ -108,7 +110,6 @@ impl ManagementConn {
             for thread in threads.iter().filter_map(|id| id.parse().ok()) {
                 self.conn.kill_connection(thread).await?;
             }
-            tokio::time::sleep(KILL_PAUSE).await;
         }
         Ok(false)
     }
@@ -148,11 +149,11 @@ async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<bool, Shard
         "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID IN ({})",
         threads.join(", ")
     );
-    for _ in 0..KILL_ROUNDS {
+    let mut retries = Backoff::fixed(KILL_PAUSE).attempts(KILL_ROUNDS);
+    while retries.next_attempt().await {
         if conn.run(&left).await?.number() == Some(0) {
             return Ok(true);
         }
-        tokio::time::sleep(KILL_PAUSE).await;
     }
     Ok(false)
 }

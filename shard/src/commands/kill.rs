@@ -4,7 +4,8 @@ use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// ER_NO_SUCH_THREAD.
 const NO_SUCH_THREAD: u16 = 1094;
@@ -51,16 +52,14 @@ impl ServerConn {
             );
         }
         let limit = self.timeouts().kill();
-        let until = Instant::now() + RETRY_FOR;
+        let mut retries = Backoff::fixed(RETRY_INTERVAL).within(RETRY_FOR);
         loop {
             let result = self.run_within(&sql, limit).await;
             let Err(ShardError::Server { err, .. }) = &result else {
                 return result.map(drop);
             };
             match err.code {
-                NOT_OWNER | IS_COMMITTING if Instant::now() < until => {
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
+                NOT_OWNER | IS_COMMITTING if retries.wait().await => {}
                 NO_SUCH_THREAD | IS_COMMITTING => return Ok(()),
                 _ => return result.map(drop),
             }

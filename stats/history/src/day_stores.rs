@@ -10,6 +10,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// Suffix of a store that was set aside.
 const DAMAGED: &str = ".damaged";
@@ -96,16 +97,13 @@ fn is_environmental(error: &io::Error) -> bool {
 }
 
 fn open_store(path: &Path) -> sled::Result<sled::Db> {
-    let mut retries = 0;
+    let mut retries = Backoff::fixed(LOCK_PAUSE).attempts(LOCK_RETRIES + 1);
     loop {
         let config = sled::Config::new().path(path).cache_capacity(CACHE_BYTES);
         match config.flush_every_ms(None).open() {
-            Err(sled::Error::Io(error)) if is_locked(&error) && retries < LOCK_RETRIES => {
-                retries += 1
-            }
+            Err(sled::Error::Io(error)) if is_locked(&error) && retries.wait_blocking() => {}
             opened => return opened,
         }
-        std::thread::sleep(LOCK_PAUSE);
     }
 }
 

@@ -1,6 +1,11 @@
 //! Supervision of background tasks: each has a name, restarts after a panic, and reports its last success.
 //!
 //! Like the log, the list of tasks belongs to the process. Metrics and alerts read it with [`tasks`].
+//! Loops that poll or retry use a [`Backoff`].
+
+mod retries;
+
+pub use retries::{Backoff, Retries};
 
 use futures_util::FutureExt;
 use std::collections::BTreeMap;
@@ -78,7 +83,7 @@ where
 
 struct Supervised {
     name: &'static str,
-    backoff: Duration,
+    backoff: Backoff,
 }
 
 impl Supervised {
@@ -86,7 +91,7 @@ impl Supervised {
         lock().entry(name).or_default();
         Self {
             name,
-            backoff: BACKOFF_MIN,
+            backoff: Backoff::doubling(BACKOFF_MIN, BACKOFF_MAX),
         }
     }
 
@@ -104,10 +109,9 @@ impl Supervised {
             status.last_panic = Some(Instant::now());
         });
         if started.elapsed() > BACKOFF_MAX {
-            self.backoff = BACKOFF_MIN;
+            self.backoff.reset();
         }
-        tokio::time::sleep(self.backoff).await;
-        self.backoff = (self.backoff * 2).min(BACKOFF_MAX);
+        self.backoff.pause().await;
         true
     }
 }

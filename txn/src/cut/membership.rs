@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// How long a cut may rely on a recent proxy list.
 const LIST_VALIDITY: Duration = Duration::from_secs(2);
@@ -121,13 +122,12 @@ impl ProxyMembership {
         if self.is_announced() {
             return Ok(());
         }
-        let began = Instant::now();
+        let mut retries = Backoff::fixed(REGISTRATION_POLL).within(REGISTRATION_WAIT);
         let mut incarnation = self.incarnation();
         while incarnation == 0 {
-            if began.elapsed() > REGISTRATION_WAIT {
+            if !retries.wait().await {
                 return Err(CutError::Unregistered);
             }
-            tokio::time::sleep(REGISTRATION_POLL).await;
             incarnation = self.incarnation();
         }
         let lists_expire = Instant::now() + PROXY_LIST_AGE_MAX + LIST_VALIDITY;

@@ -17,6 +17,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 
 /// Maximum number of attempts per read; the first usually succeeds.
 const ATTEMPTS: u32 = 8;
@@ -62,13 +63,13 @@ impl PositionReader {
     /// The reason why the last of a few attempts failed.
     pub async fn read(&mut self, catalog: &Catalog) -> Result<CutPositions, CutError> {
         self.cuts.close_idle(IDLE_TIME);
-        for _ in 1..ATTEMPTS {
-            if let Ok(positions) = self.attempt(catalog).await {
-                return Ok(positions);
+        let mut retries = Backoff::fixed(RETRY_DELAY).attempts(ATTEMPTS);
+        loop {
+            let positions = self.attempt(catalog).await;
+            if positions.is_ok() || !retries.wait().await {
+                return positions;
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
-        self.attempt(catalog).await
     }
 
     async fn attempt(&self, catalog: &Catalog) -> Result<CutPositions, CutError> {

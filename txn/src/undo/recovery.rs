@@ -8,6 +8,7 @@ use catalog::ShardId;
 use shard::{Login, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// Maximum retry interval for a branch that a conflicting change blocks.
 const RETRY_INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -193,7 +194,7 @@ pub(crate) async fn resolve(
     let commit = decision == Decision::Committed;
     let mut conn = driver::connect(login).await?;
     driver::decide(&mut conn, &gid, commit).await?;
-    let until = Instant::now() + RELEASE_TIMEOUT;
+    let mut retries = Backoff::fixed(RETRY_INTERVAL).within(RELEASE_TIMEOUT);
     loop {
         let ended = if commit {
             driver::finalize_commit(&mut conn, gid)
@@ -212,9 +213,8 @@ pub(crate) async fn resolve(
             Err(ShardError::Server { err, .. }) => err.message,
             Err(e) => return Err(e),
         };
-        if Instant::now() > until {
+        if !retries.wait().await {
             return Ok(Err(why));
         }
-        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

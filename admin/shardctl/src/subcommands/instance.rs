@@ -186,7 +186,7 @@ async fn remove(client: &Client, name: &str, force: bool, options: &ChangeOption
     let instance = name.to_string();
     let command = ReplicationCommand::RemoveInstance { instance, force };
     let submitted = Submitted::new(client, command, options, None).await?;
-    let poller = Poller::new();
+    let mut poller = Poller::new();
     while !options.dry_run && find(client, name).await?.is_some() {
         poller
             .pause(&format!("{name} is still being removed"))

@@ -7,7 +7,8 @@ use crate::{CliError, CliResult};
 use admin_types::command::AdminCommand;
 use admin_types::job::{JobPart, JobRequest, JobView};
 use clap::Subcommand;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// The width of a description in the job list, in characters.
 const DESCRIPTION_CHARS: usize = 60;
@@ -98,7 +99,7 @@ pub(crate) async fn find(client: &Client, job: u64) -> Result<JobView, CliError>
 
 /// Waits for the result of a cancellation, which can lose the race against the job.
 async fn await_cancellation(client: &Client, job: u64) -> CliResult {
-    let deadline = Instant::now() + CANCEL_WAIT;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(CANCEL_WAIT);
     loop {
         let view = find(client, job).await?;
         let why = match view.state.as_str() {
@@ -110,10 +111,7 @@ async fn await_cancellation(client: &Client, job: u64) -> CliResult {
             }
             "completed" => "it completed first".to_string(),
             "paused" => view.last_error,
-            _ if Instant::now() < deadline => {
-                tokio::time::sleep(POLL_INTERVAL).await;
-                continue;
-            }
+            _ if retries.wait().await => continue,
             _ => format!("it is still ending; follow it with shardctl job show {job}"),
         };
         return Err(format!("job {job} is not cancelled: {why}").into());

@@ -17,6 +17,7 @@ use shard::{ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 use txn::undo::provisional_deletes::{RowPresence, row_presence};
 
@@ -408,7 +409,7 @@ impl DdlExecutor<'_> {
         &self,
         mut attempt: impl AsyncFnMut() -> Result<Option<T>, ShardError>,
     ) -> Result<T, ExecError> {
-        let deadline = Instant::now() + self.lock_wait_timeout();
+        let mut retries = Backoff::fixed(RETRY_PAUSE).within(self.lock_wait_timeout());
         loop {
             match self.cancellable(attempt()).await? {
                 Ok(Some(value)) => return Ok(value),
@@ -416,10 +417,9 @@ impl DdlExecutor<'_> {
                 Err(ShardError::Server { err, .. }) if LOCK_CODES.contains(&err.code) => {}
                 Err(error) => return Err(error.into()),
             }
-            if Instant::now() >= deadline {
+            if !retries.wait().await {
                 return Err(PartitionError::PartitionLockTimeout.into());
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 }

@@ -13,6 +13,7 @@ use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ObjectName;
 use std::rc::Rc;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::time::Instant;
 use wire::reply::OkPacket;
 
@@ -86,16 +87,14 @@ impl DdlExecutor<'_> {
         if self.lock_retries_until.is_some() {
             conn.set_session(BRIEF_LOCK_WAIT).await?;
         }
-        let mut pause = RETRY_PAUSE_MIN;
+        let mut backoff = Backoff::doubling(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
         loop {
             self.plan_clock(conn);
             let ending = cancel_on.on(login.clone(), conn.thread_id);
             match ending.wait(self.io, &self.client.info, conn.run(sql)).await {
                 Err(ShardError::Server { err, .. })
-                    if err.code == ER_LOCK_WAIT_TIMEOUT && self.pause_before_retry(pause).await =>
-                {
-                    pause = (pause * 2).min(RETRY_PAUSE_MAX)
-                }
+                    if err.code == ER_LOCK_WAIT_TIMEOUT
+                        && self.pause_before_retry(backoff.next_pause()).await => {}
                 response => return with_warnings(conn, response?.ok).await,
             }
         }
@@ -108,9 +107,8 @@ impl DdlExecutor<'_> {
         };
         let until = deadline.min(Instant::now() + pause);
         let info = &self.client.info;
-        while Instant::now() < until && info.kill_state() == Kill::No {
-            tokio::time::sleep(KILL_POLL).await;
-        }
+        let mut retries = Backoff::fixed(KILL_POLL).until(until);
+        while info.kill_state() == Kill::No && retries.wait().await {}
         info.kill_state() == Kill::No
     }
 

@@ -10,7 +10,8 @@ use errors::DdlError;
 use futures_util::future::join_all;
 use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 use txn::undo::driver::init_session;
 use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 
@@ -96,7 +97,8 @@ impl DdlExecutor<'_> {
         } else {
             self.lock_wait_timeout()
         };
-        let deadline = Instant::now() + self.ddl_timeout().min(lock_wait.max(PURGE_WAIT));
+        let mut retries = Backoff::fixed(RETRY_INTERVAL)
+            .within(self.ddl_timeout().min(lock_wait.max(PURGE_WAIT)));
         for table in tables {
             loop {
                 let why = match disable_undo_log(&mut conn, table).await? {
@@ -104,10 +106,9 @@ impl DdlExecutor<'_> {
                     UndoSetup::Refused(why) => return Ok(Some((table, why))),
                     _ => break,
                 };
-                if Instant::now() > deadline {
+                if !retries.wait().await {
                     return Ok(Some((table, why)));
                 }
-                tokio::time::sleep(RETRY_INTERVAL).await;
             }
         }
         Ok(None)

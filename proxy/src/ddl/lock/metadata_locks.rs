@@ -14,7 +14,7 @@ use router::plan::ddl::steps::JobStep;
 use shard::{ServerConn, ShardError};
 use std::pin::pin;
 use std::time::Duration;
-use tokio::time::Instant;
+use supervisor::Backoff;
 
 /// Error codes of a lock wait that timed out or was interrupted. After any other error the DDL proceeds
 /// without the lock: the user may lack the privilege, or the table is missing or corrupt on that shard.
@@ -137,21 +137,20 @@ impl DdlExecutor<'_> {
         shards: (&[ShardId], bool),
         timeout: Duration,
     ) -> Result<(), ShardError> {
-        let deadline = Instant::now() + timeout;
-        let mut wait = FIRST_WAIT;
-        loop {
-            match self.try_lock_all(groups, shards, wait).await? {
-                None => return Ok(()),
-                Some(shard) if Instant::now() >= deadline => {
-                    let shard = self.worker.catalog().shard_name(shard).to_string();
-                    let err = err_packet(&DdlError::MetadataLockTimeout.into());
-                    return Err(ShardError::Server { shard, err });
-                }
-                // Back off, so that longer transactions can finish.
-                Some(_) => wait = (wait * 2).min(WAIT_MAX),
+        let mut retries = Backoff::fixed(PAUSE).within(timeout);
+        // The lock wait grows, so that longer transactions can finish.
+        let mut waits = Backoff::doubling(FIRST_WAIT, WAIT_MAX);
+        while let Some(shard) = self
+            .try_lock_all(groups, shards, waits.next_pause())
+            .await?
+        {
+            if !retries.wait().await {
+                let shard = self.worker.catalog().shard_name(shard).to_string();
+                let err = err_packet(&DdlError::MetadataLockTimeout.into());
+                return Err(ShardError::Server { shard, err });
             }
-            tokio::time::sleep(PAUSE).await;
         }
+        Ok(())
     }
 
     /// Locks the tables on all shards concurrently. If a shard times out, releases all locks and returns it.
@@ -269,10 +268,9 @@ impl DdlExecutor<'_> {
 
 /// Waits briefly until the connection `thread_id` is waiting for a metadata lock.
 async fn wait_until_queued(conn: &mut ServerConn, thread_id: u32) {
-    let deadline = Instant::now() + FIRST_WAIT;
-    while Instant::now() < deadline {
-        // Sleep first: the statement may not have noticed the previous unlock yet.
-        tokio::time::sleep(POLL_INTERVAL).await;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(FIRST_WAIT);
+    // Sleep first: the statement may not have noticed the previous unlock yet.
+    while retries.wait().await {
         if conn.waits_for_table(thread_id).await.unwrap_or(true) {
             return;
         }

@@ -14,7 +14,8 @@ use router::analyze::table_references::referenced_tables;
 use router::{Local, Plan};
 use sql::Statement;
 use sql::ddl::Ddl;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// The pause before a statement that met a schema change is repeated.
 const REPEAT_PAUSE: Duration = Duration::from_millis(100);
@@ -83,15 +84,14 @@ async fn repeat_after_ddl(
     execute: impl Executor,
     mut done: ExecResult,
 ) -> ExecResult {
-    let deadline = Instant::now() + session.worker.shared.config.cutover_wait_ms.millis();
+    let timeout = session.worker.shared.config.cutover_wait_ms.millis();
+    let mut retries = Backoff::fixed(REPEAT_PAUSE).within(timeout);
     loop {
         done = session.branches.finish_statement(done).await;
-        if !lacked_undo_log(&done) || Instant::now() >= deadline {
+        let Some(pause) = retries.next_pause().filter(|_| lacked_undo_log(&done)) else {
             return done;
-        }
-        session
-            .cancellable(tokio::time::sleep(REPEAT_PAUSE))
-            .await?;
+        };
+        session.cancellable(tokio::time::sleep(pause)).await?;
         let replanned = PlannedText::again(session, run.text, run.lexed);
         let run = replanned.in_place_of(run);
         let moving = run.plan.resharding.as_ref();

@@ -11,7 +11,8 @@ use errors::{AvailabilityError, Cause, TransactionError};
 use router::{Access, Operator, Plan, PlannedStatement, StatementFlags};
 use shard::{Isolation, ShardError};
 use sql::{Statement, Token};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// Interval at which a transaction polls whether its replica has caught up with the catalog.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -190,7 +191,8 @@ pub(super) async fn check_transaction(
 /// Waits until the transaction's replicas have the tables as of `epoch`. The transaction's own metadata locks
 /// may block them, so it is rolled back after a timeout.
 async fn catch_up(session: &mut Session, epoch: u64) -> Result<(), ExecError> {
-    let deadline = Instant::now() + session.worker.replica_lag_max() + CATCH_UP_MARGIN;
+    let mut retries =
+        Backoff::fixed(POLL_INTERVAL).within(session.worker.replica_lag_max() + CATCH_UP_MARGIN);
     loop {
         let mut behind = None;
         for branch in session.branches.iter_mut() {
@@ -207,13 +209,11 @@ async fn catch_up(session: &mut Session, epoch: u64) -> Result<(), ExecError> {
         let Some(shard) = behind else {
             return Ok(());
         };
-        if Instant::now() >= deadline {
+        let Some(pause) = retries.next_pause() else {
             let why = "this replica is behind a change of the catalog".to_string();
             let cause = ShardError::from(AvailabilityError::Unreachable { shard, why });
             return Err(session.branches.abort(cause).await);
-        }
-        session
-            .cancellable(tokio::time::sleep(POLL_INTERVAL))
-            .await?;
+        };
+        session.cancellable(tokio::time::sleep(pause)).await?;
     }
 }

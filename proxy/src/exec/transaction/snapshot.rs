@@ -15,7 +15,8 @@ use peers::call::TableBits;
 use router::parse::statement_flags::StoredCalls;
 use router::{Access, Operator, QueryPlan};
 use shard::{Begin, Isolation, NextTransaction, TransactionEnd};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 use txn::TransactionMode;
 use txn::cut::{CutError, CutScope};
 
@@ -251,8 +252,8 @@ async fn begin_at_cut(
         // A branch cannot get its snapshot after it has begun, and these have nothing to lose.
         session.branches.rollback_all().await;
     }
-    let deadline = Instant::now() + session.worker.shared.transactions.snapshot_wait();
-    let mut delay = RETRY_DELAY_MIN;
+    let timeout = session.worker.shared.transactions.snapshot_wait();
+    let mut retries = Backoff::doubling(RETRY_DELAY_MIN, RETRY_DELAY_MAX).within(timeout);
     let error = loop {
         let failed = match attempt(session, transaction, scope).await {
             Ok(Ok(())) => return Ok(()),
@@ -261,15 +262,14 @@ async fn begin_at_cut(
         };
         session.branches.rollback_all().await;
         session.branches.release_idle();
-        match failed {
-            Ok(_) if Instant::now() < deadline => {}
-            Ok(why) => break TransactionError::SnapshotUnavailable { why }.into(),
-            Err(error) => break error,
-        }
+        let delay = match (failed, retries.next_pause()) {
+            (Ok(_), Some(delay)) => delay,
+            (Ok(why), None) => break TransactionError::SnapshotUnavailable { why }.into(),
+            (Err(error), _) => break error,
+        };
         if let Err(error) = session.cancellable(tokio::time::sleep(delay)).await {
             break error;
         }
-        delay = RETRY_DELAY_MAX.min(delay * 2);
     };
     (session.branches.transaction, session.branches.next) = before;
     Err(error)

@@ -8,6 +8,7 @@ use peers::call::epochs::{EpochLag, EpochRequest, LaggingWorker};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -21,7 +22,8 @@ impl Shared {
     /// Waits up to the request's `wait_ms` for all workers and statements to reach the epoch. Returns those
     /// that still lag.
     pub(super) async fn epoch_lag(&self, request: EpochRequest) -> EpochLag {
-        let until = Instant::now() + Duration::from_millis(request.wait_ms);
+        let mut retries =
+            Backoff::doubling(STEP, STEP_MAX).within(Duration::from_millis(request.wait_ms));
         let own = self.peers.me().registered().incarnation;
         let except = request.except.filter(|s| s.incarnation == own);
         let except = except.map(|s| s.id);
@@ -30,14 +32,11 @@ impl Shared {
         let epoch = request.epoch;
         let arrival = async move { updates.wait_for(|c| c.epoch >= epoch).await.is_ok() };
         let _ = tokio::time::timeout(CATALOG_WAIT, arrival).await;
-        let mut step = STEP;
         loop {
             let lag = self.check_epoch(request.epoch, &tables, except).await;
-            if lag.is_empty() || Instant::now() >= until {
+            if lag.is_empty() || !retries.wait().await {
                 return lag;
             }
-            tokio::time::sleep(step).await;
-            step = (step * 2).min(STEP_MAX);
         }
     }
 

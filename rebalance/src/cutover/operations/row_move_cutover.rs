@@ -18,6 +18,7 @@ use catalog::{Catalog, ShardId};
 use schema::insert_fence;
 use shard::ServerConn;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use txn::undo::quiescence::{has_provisional_changes, skip_lock_checks};
@@ -64,15 +65,15 @@ impl Cutover<'_> {
     pub(crate) async fn settle(&mut self, until: Instant) -> Result<(), ReshardError> {
         let plan = self.plan;
         let settled = run_on_all(&mut self.conns, |shard, conn| async move {
+            let mut retries = Backoff::fixed(IN_DOUBT_PAUSE).until(until - 2 * IN_DOUBT_PAUSE);
             for table in plan.buffered.get(&shard).into_iter().flatten() {
                 while has_provisional_changes(conn, table).await? {
-                    if Instant::now() + 2 * IN_DOUBT_PAUSE > until {
+                    if !retries.wait().await {
                         return Err(ReshardError::new(format!(
                             "a transaction that changed {table} on {} is in doubt",
                             conn.shard
                         )));
                     }
-                    tokio::time::sleep(IN_DOUBT_PAUSE).await;
                 }
             }
             Ok(())

@@ -11,6 +11,7 @@ use shard::Isolation;
 use sql::cursor::Cursor;
 use sql::{Op, TokenKind};
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio_postgres::error::SqlState;
 
 /// How often a prepared transaction that another session is resolving is tried again.
@@ -279,11 +280,10 @@ impl Session {
 
     /// Commits or rolls back a prepared transaction.
     async fn resolve(&mut self, sql: &str, is_own: bool) -> Outcome {
-        for _ in 0..BUSY_TRIES {
+        let mut retries = Backoff::fixed(BUSY_PAUSE).attempts(BUSY_TRIES);
+        while retries.next_attempt().await {
             match self.backend.run(sql).await {
-                Err(busy) if busy.is(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) => {
-                    tokio::time::sleep(BUSY_PAUSE).await
-                }
+                Err(busy) if busy.is(&SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) => {}
                 // Unlike a MySQL server, PostgreSQL lets recovery apply the decision while the owner is
                 // connected.
                 Err(gone) if gone.is(&SqlState::UNDEFINED_OBJECT) && !is_own => break,

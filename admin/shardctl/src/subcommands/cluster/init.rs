@@ -12,7 +12,8 @@ use meta_client::http::{Http, HttpError};
 use meta_client::{ClusterView, MemberChange, MemberRole, MetaError};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// Timeout for reading the state of a node.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -129,7 +130,7 @@ pub(crate) async fn run(format: Format, args: &InitArgs, tls_ca: Option<&Path>) 
         has_tls: ca.is_some(),
         outcome: InitOutcome::default(),
     };
-    let started = Instant::now();
+    let mut retries = Backoff::fixed(RETRY_DELAY).within(args.wait);
     let mut reported = String::new();
     loop {
         let why = match init.round().await {
@@ -137,17 +138,17 @@ pub(crate) async fn run(format: Format, args: &InitArgs, tls_ca: Option<&Path>) 
             Err(Obstacle::Permanent(why)) => return Err(why.into()),
             Err(Obstacle::Transient(why)) => why,
         };
-        if started.elapsed() >= args.wait {
+        let Some(pause) = retries.next_pause() else {
             let waited = humantime::format_duration(args.wait);
             return Err(
                 format!("{why}. Gave up after {waited}; the command is safe to repeat").into(),
             );
-        }
+        };
         if why != reported {
             eprintln!("waiting: {why}");
             reported = why;
         }
-        tokio::time::sleep(RETRY_DELAY).await;
+        tokio::time::sleep(pause).await;
     }
 }
 

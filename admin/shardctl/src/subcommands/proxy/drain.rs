@@ -8,7 +8,8 @@ use admin_types::command::AdminCommand;
 use admin_types::counters::CounterList;
 use clap::Args;
 use meta_client::ProxyView;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -70,9 +71,9 @@ fn find<'a>(list: &'a [ProxyView], wanted: &str) -> Result<&'a ProxyView, String
 }
 
 async fn wait(client: &Client, proxy: &ProxyView, timeout: Duration) -> Result<(), CliError> {
-    let began = Instant::now();
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(timeout);
     while let Some(why) = obstacle(client, proxy).await? {
-        if began.elapsed() >= timeout {
+        if !retries.wait().await {
             let name = &proxy.name;
             let timeout = humantime::format_duration(timeout);
             let text = format!(
@@ -81,7 +82,6 @@ async fn wait(client: &Client, proxy: &ProxyView, timeout: Duration) -> Result<(
             );
             return Err(text.into());
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

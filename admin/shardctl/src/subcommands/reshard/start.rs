@@ -7,7 +7,8 @@ use crate::{CliError, CliResult};
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::reshard::ReshardView;
 use catalog::reshard::Goal;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// How long to wait for an earlier job to drop its old tables.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(600);
@@ -150,12 +151,11 @@ async fn wait_for(
     limit: Duration,
     condition: impl Fn(&ReshardView) -> bool,
 ) -> Result<Option<ReshardView>, CliError> {
-    let until = Instant::now() + limit;
+    let mut retries = Backoff::fixed(progress::POLL_INTERVAL).within(limit);
     loop {
         let now = list(client).await?.into_iter().find(|r| r.job == job);
-        if now.as_ref().is_none_or(&condition) || Instant::now() > until {
+        if now.as_ref().is_none_or(&condition) || !retries.wait().await {
             return Ok(now);
         }
-        tokio::time::sleep(progress::POLL_INTERVAL).await;
     }
 }

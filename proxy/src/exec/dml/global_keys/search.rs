@@ -11,7 +11,8 @@ use errors::TransactionError;
 use futures_util::future::try_join_all;
 use router::plan::global_keys::{KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 use txn::undo::provisional_deletes::RowPresence;
 
 /// How long a search waits for the decision on a provisional delete, as long as a writer waits for a global
@@ -88,7 +89,7 @@ impl Search<'_> {
         session: &mut Session,
         mut scope: SearchScope,
     ) -> Result<Vec<(usize, FoundRow)>, ExecError> {
-        let until = Instant::now() + IN_DOUBT_WAIT;
+        let mut retries = Backoff::fixed(IN_DOUBT_POLL).within(IN_DOUBT_WAIT);
         let mut rereads = 0;
         let mut suspects = self.probe(session, &scope).await?;
         let mut found = Vec::new();
@@ -117,9 +118,7 @@ impl Search<'_> {
                 if suspects.is_empty() || rereads > REREADS_MAX {
                     return Ok(found);
                 }
-            } else if Instant::now() < until {
-                tokio::time::sleep(IN_DOUBT_POLL).await;
-            } else {
+            } else if !retries.wait().await {
                 session.branches.rollback_all().await;
                 return Err(TransactionError::RolledBackForUndo.into());
             }

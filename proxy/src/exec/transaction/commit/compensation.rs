@@ -6,6 +6,7 @@ use crate::session::branch::Branch;
 use catalog::ShardId;
 use futures_util::future::join_all;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 use txn::Gid;
 use txn::commit::BranchResponse;
 use txn::undo::driver::UndoConnection;
@@ -37,6 +38,7 @@ async fn undo_with_retries(
     shard: ShardId,
     deadline: Instant,
 ) -> BranchResponse {
+    let mut retries = Backoff::fixed(UNDO_RETRY).until(deadline);
     loop {
         let why = match undo_on(session, gid, shard).await {
             Ok(UndoOutcome::Complete { .. } | UndoOutcome::NothingToUndo) => {
@@ -47,12 +49,12 @@ async fn undo_with_retries(
             }
             Ok(UndoOutcome::Retry(why)) | Err(why) => why,
         };
-        if Instant::now() > deadline {
+        let Some(pause) = retries.next_pause() else {
             return BranchResponse::Lost(why);
-        }
+        };
         // Recovery may hold locks on the rows; make it poll again.
         session.worker.shared.recovery.expedite(gid);
-        tokio::time::sleep(UNDO_RETRY).await;
+        tokio::time::sleep(pause).await;
     }
 }
 

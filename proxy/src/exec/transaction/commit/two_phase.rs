@@ -13,6 +13,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use shard::{CallStep, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict, Preparation};
 use txn::decision::Decision;
 use txn::{Gid, Xid};
@@ -350,7 +351,7 @@ async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchR
 async fn query_decision(session: &mut Session, gid: Gid) -> BranchResponse {
     let worker = session.worker.clone();
     let limit = worker.shared.transactions.decision_wait();
-    let began = Instant::now();
+    let mut retries = Backoff::fixed(COORDINATOR_RETRY).within(limit);
     let polling = async {
         loop {
             let coordinator = worker.own_conn(&worker.catalog(), gid.coordinator()).await;
@@ -363,10 +364,10 @@ async fn query_decision(session: &mut Session, gid: Gid) -> BranchResponse {
             match decision {
                 Ok(Decision::Committed) => return BranchResponse::Committed,
                 Ok(Decision::Aborted) => return BranchResponse::Aborted,
-                Err(why) if began.elapsed() >= limit => {
+                Err(why) if !retries.wait().await => {
                     return BranchResponse::Lost(why.to_string());
                 }
-                Err(_) => tokio::time::sleep(COORDINATOR_RETRY).await,
+                Err(_) => {}
             }
         }
     };

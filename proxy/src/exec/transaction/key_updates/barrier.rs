@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use peers::call::{KeyUpdate, KeyUpdatesRequest, TableBits};
 use shard::ShardError;
 use std::time::Duration;
+use supervisor::Backoff;
 use txn::key_updates::{KeyUpdateClock, KeyUpdateStatus, MARKER_GID, OpenKeyUpdate};
 use txn::{Gid, Xid};
 
@@ -60,8 +61,9 @@ pub(super) async fn wait(
     let me = worker.shared.peers.me();
     let mut why = "proxies or shards did not report which commits are in progress".to_string();
     let waiting = async {
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::doubling(PAUSE_MIN, PAUSE_MAX);
         loop {
+            let pause = backoff.next_pause();
             let status = || moves.status(me.registered().incarnation, tables, shards);
             let permit = match status() {
                 KeyUpdateStatus::Quiet(now) => return now,
@@ -89,7 +91,6 @@ pub(super) async fn wait(
                 None => {}
             }
             tokio::time::sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
         }
     };
     let waited = tokio::time::timeout(WAIT_MAX, waiting).await;
