@@ -29,6 +29,47 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(30);
 /// An action on an instance.
 pub type InstanceTask = (InstanceId, ServerAction);
 
+/// Checks what holds for every step, whatever the servers report.
+fn assert_invariants(shard: &catalog::Shard, step: &NextStep) {
+    let phase = shard.replication.change.map(|change| change.phase);
+    match step {
+        NextStep::Run(tasks) => {
+            for (instance, action) in tasks {
+                if let ServerAction::Activate { term, .. } = action {
+                    debug_assert!(
+                        *instance == shard.primary().id && *term == shard.term,
+                        "only the primary of the current term becomes writable"
+                    );
+                    debug_assert!(
+                        matches!(phase, None | Some(PrimaryChangePhase::Promoting)),
+                        "a primary that is being replaced does not become writable"
+                    );
+                }
+            }
+        }
+        NextStep::Record(LeaderStep::BeginFailover(_), _) => {
+            debug_assert!(phase.is_none(), "changes of the primary do not overlap");
+        }
+        NextStep::Record(
+            LeaderStep::Promote {
+                primary,
+                acknowledgers,
+            },
+            _,
+        ) => {
+            debug_assert!(
+                phase.is_some_and(|phase| phase != PrimaryChangePhase::Promoting),
+                "a change starts at most one term"
+            );
+            debug_assert!(
+                !acknowledgers.contains(primary),
+                "a primary does not acknowledge its own commits"
+            );
+        }
+        _ => {}
+    }
+}
+
 /// What the failover leader remembers about one shard. A new leader starts with the default.
 #[derive(Debug, Default)]
 pub struct FailoverMachine {
@@ -75,6 +116,7 @@ impl FailoverMachine {
             None if shard.is_managed() => self.maintain(set),
             None => NextStep::Idle,
         };
+        assert_invariants(shard, &step);
         self.retries.retain(|_, (at, pause)| now < *at + *pause * 4);
         match step {
             NextStep::Run(tasks) => self.without_paused(tasks, now),

@@ -19,9 +19,13 @@ impl BranchTracker {
         let listed: BTreeSet<&Xid> = listed.iter().filter(|x| x.shard == shard).collect();
         self.seen
             .retain(|xid, _| xid.shard != shard || listed.contains(xid));
-        for xid in listed {
-            self.seen.entry(*xid).or_insert(now);
+        for xid in &listed {
+            self.seen.entry(**xid).or_insert(now);
         }
+        debug_assert!(
+            self.seen.keys().filter(|xid| xid.shard == shard).eq(listed),
+            "exactly the listed branches of the shard are tracked"
+        );
     }
 
     /// Returns the branches that have been prepared for at least `delay`, grouped by transaction. A commit in

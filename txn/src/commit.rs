@@ -131,6 +131,12 @@ pub struct Commit {
 impl Commit {
     /// Starts a commit and returns the state machine with its first step.
     pub fn begin(coordinator: Branch, participants: Vec<Branch>) -> (Self, CommitStep) {
+        debug_assert!(
+            participants
+                .iter()
+                .all(|branch| branch.shard != coordinator.shard),
+            "the coordinator is not a participant"
+        );
         let mut commit = Self {
             coordinator,
             participants,
@@ -280,6 +286,14 @@ impl Commit {
     }
 
     fn reach_commit_point(&mut self) -> CommitStep {
+        debug_assert!(
+            self.state == State::Confirming || self.lock_holders().is_empty(),
+            "locks are confirmed before the commit point"
+        );
+        debug_assert!(
+            self.is_two_phase() || !self.has_provisional(),
+            "a provisional commit needs a decision record"
+        );
         if self.is_two_phase() {
             self.state = State::Deciding;
             return CommitStep::Decide;
@@ -291,6 +305,10 @@ impl Commit {
 
     /// Releases the locks last, so that their next holder sees the changes of a one-phase commit.
     fn release(&mut self, verdict: CommitVerdict) -> CommitStep {
+        debug_assert!(
+            !self.is_two_phase(),
+            "a one-phase commit has at most one writer"
+        );
         let holders = self.lock_holders();
         if holders.is_empty() {
             return CommitStep::Done(verdict);
@@ -300,6 +318,10 @@ impl Commit {
     }
 
     fn commit(&mut self) -> CommitStep {
+        debug_assert!(
+            matches!(self.state, State::Deciding | State::QueryingDecision(_)),
+            "participants commit only after the decision"
+        );
         self.state = State::Committing;
         let unfinished = self.unfinished_participants();
         if unfinished.is_empty() {
@@ -310,6 +332,13 @@ impl Commit {
     }
 
     fn roll_back(&mut self, why: String, include_coordinator: bool) -> CommitStep {
+        debug_assert!(
+            !matches!(
+                self.state,
+                State::OnePhase | State::Releasing(_) | State::Committing
+            ),
+            "nothing is rolled back after the commit point"
+        );
         self.state = State::RollingBack(why);
         let mut all = self.unfinished_participants();
         if include_coordinator {
@@ -320,6 +349,10 @@ impl Commit {
 
     /// Compensates after the rollback, so that the other branches hold no locks while the undo waits.
     fn compensate(&mut self, cause: String) -> CommitStep {
+        debug_assert!(
+            matches!(self.state, State::RollingBack(_)),
+            "only an aborted transaction is compensated"
+        );
         if !self.has_provisional() {
             return CommitStep::Done(CommitVerdict::RolledBack(cause));
         }

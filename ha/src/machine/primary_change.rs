@@ -218,6 +218,13 @@ impl FailoverMachine {
 
     /// Demotes the working primary, and promotes `to` once it has applied all of its transactions.
     fn hand_over(&self, set: &ReplicaSet<'_>, to: &Instance) -> Result<NextStep, String> {
+        debug_assert!(
+            set.shard
+                .replication
+                .change
+                .is_some_and(|change| change.phase == PrimaryChangePhase::Fencing),
+            "sessions are drained before the primary is demoted"
+        );
         let primary = set.shard.primary();
         let limit = set.policy.drain;
         let marker = TermMarker::Demoted(set.shard.term);

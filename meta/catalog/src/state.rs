@@ -244,6 +244,7 @@ impl State {
             Ok(result) => result,
             Err(why) => return ChangeResult::Rejected(why),
         };
+        debug_assert!(self.catalog.epoch >= now, "the epoch never decreases");
         self.changes += 1;
         if let Some(what) = proposal.change.audit_text(self) {
             self.audit.push_back(AuditRecord {

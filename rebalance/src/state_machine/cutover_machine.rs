@@ -217,11 +217,27 @@ impl CutoverMachine {
     }
 
     fn run(&mut self, stage: Stage) -> Task {
+        debug_assert!(
+            matches!(self.state, State::Buffering | State::Running(_)),
+            "no stage runs after a commit or an abort has begun"
+        );
+        debug_assert!(
+            self.has_shadow_tables || self.precedes_changes(stage),
+            "a shard removal changes no tables"
+        );
         self.state = State::Running(stage);
         Task::Run(stage)
     }
 
     fn commit(&mut self, (job, epoch): (&Reshard, u64), at_ms: u64, tries: u32) -> Task {
+        debug_assert!(
+            match self.state {
+                State::Running(stage) => self.stage_after(stage).is_none(),
+                State::Committing { .. } => true,
+                _ => false,
+            },
+            "the commit follows the last stage"
+        );
         // The commit is bound to the epoch, so no cutover follows an acknowledged pause.
         if job.spec.limits.paused {
             return self.abort(
@@ -237,6 +253,10 @@ impl CutoverMachine {
 
     /// Proposes a no-op that advances the epoch, so that a commit still in flight becomes stale.
     fn resolve(&mut self) -> Task {
+        debug_assert!(
+            matches!(self.state, State::Committing { .. } | State::Resolving),
+            "only a proposed commit can be in doubt"
+        );
         self.state = State::Resolving;
         let by = self.driver;
         let instead_of = self.driver;
@@ -246,6 +266,11 @@ impl CutoverMachine {
     }
 
     fn abort(&mut self, why: ReshardError, has_changed_tables: bool) -> Task {
+        debug_assert!(
+            has_changed_tables
+                || matches!(self.state, State::Running(stage) if self.precedes_changes(stage)),
+            "tables that may have changed are reverted"
+        );
         self.state = State::Aborting(why);
         let needs_revert = has_changed_tables && self.has_shadow_tables;
         if needs_revert && self.method == ReshardMethod::RowMove {
@@ -255,6 +280,10 @@ impl CutoverMachine {
     }
 
     fn release(&mut self, (job, epoch): (&Reshard, u64), why: ReshardError, tries: u32) -> Task {
+        debug_assert!(
+            matches!(self.state, State::Aborting(_) | State::Releasing { .. }),
+            "statements stay buffered until the attempt is reverted"
+        );
         if !job.phase.is_buffering() {
             return Task::End(CutoverVerdict::Aborted(why));
         }

@@ -21,7 +21,27 @@ impl Catalog {
         if command.may_start_index_jobs() {
             next.start_index_jobs();
         }
+        next.assert_follows(self);
         Ok(next)
+    }
+
+    /// Checks what holds after every command, even if `previous` was imported.
+    fn assert_follows(&self, previous: &Catalog) {
+        debug_assert_eq!(self.epoch, previous.epoch + 1, "a command takes one epoch");
+        debug_assert!(self.last_id >= previous.last_id, "ids are never reused");
+        let is_new = |id: &JobId| id.0 > previous.last_id && id.0 <= self.last_id;
+        debug_assert!(
+            self.jobs
+                .keys()
+                .all(|id| is_new(id) || previous.jobs.contains_key(id)),
+            "a job that has ended does not return"
+        );
+        debug_assert!(
+            self.reshards
+                .keys()
+                .all(|id| is_new(id) || previous.reshards.contains_key(id)),
+            "a resharding job that has ended does not return"
+        );
     }
 
     fn change(&mut self, command: &Command) -> Result<(), Rejected> {

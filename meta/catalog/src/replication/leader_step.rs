@@ -171,6 +171,10 @@ impl Shard {
                 }
                 self.promote(*primary);
                 self.set_acknowledgers(acknowledgers);
+                debug_assert!(
+                    self.primary().id == *primary && !self.primary().acknowledges,
+                    "the promoted instance comes first, and no longer acknowledges"
+                );
                 self.replication.is_marked = true;
             }
             LeaderStep::Finish(error) => {
