@@ -15,7 +15,7 @@ pub use handoff::import_metadata;
 use crate::error::{BackupError, failed, refused};
 use crate::manifest::{BaseCopy, RestorePoint, StoredFile};
 use crate::progress::TransferProgress;
-use crate::repository::{ManifestList, Repository, codec};
+use crate::repository::{ManifestList, Repository};
 use crate::timeline::{PointChoice, PointPlan, ShardChain, Timeline};
 use catalog::backup::BackupMethod;
 use catalog::{ShardId, State};
@@ -259,7 +259,7 @@ impl ClusterRestore {
         report.notes.extend(losses(&state));
         let mut name = [0; NAME_BYTES];
         aws_lc_rs::rand::fill(&mut name).map_err(failed)?;
-        state.relocate(codec::hex(&name), &addresses);
+        state.relocate(hex::encode(name), &addresses);
         state.catalog.backups.restored_ms = Some(report.point_ms);
         let handing_over = hand_over(&mut targets, &postgres, &mut state);
         report.notes.extend(watchdog.guard(handing_over).await?);

@@ -204,7 +204,7 @@ impl InstanceConn {
         }
         let file: Option<Option<String>> = self.conn.query_first("SELECT @@global.ssl_ca").await?;
         let file = file.flatten().filter(|file| !file.is_empty());
-        Ok(file.map(|file| sql::ident::quote_string(&file, false)))
+        Ok(file.map(|file| sql::literal::quote_string(&file)))
     }
 
     /// Kills a connection, if it still exists.
@@ -272,7 +272,7 @@ impl InstanceConn {
         wait_s: u32,
     ) -> Result<(), InstanceError> {
         // Clients can take named locks too, but cannot read the cluster's random name.
-        let name = sql::ident::quote_string(&format!("shardwright_{purpose}_{cluster}"), false);
+        let name = sql::literal::quote_string(&format!("shardwright_{purpose}_{cluster}"));
         let name = format!("LEFT(SHA2({name}, 256), 60)");
         let holder: Option<Option<u64>> = self
             .conn

@@ -8,6 +8,7 @@ use crate::config::UserConfig;
 use crate::login_throttle::LoginThrottle;
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, UserName, Verifiers};
+use hex::FromHex;
 use sha_crypt::{PasswordVerifier, ShaCrypt};
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -115,7 +116,7 @@ impl LoginUser {
         user.throttle = (!user.no_password).then(LoginThrottle::default);
         for v in &config.password {
             if let Some(hex) = v.strip_prefix('*') {
-                let bytes = from_hex(hex).and_then(|b| <[u8; 20]>::try_from(b).ok());
+                let bytes = <[u8; 20]>::from_hex(hex).ok();
                 user.native = Some(bytes.ok_or_else(|| BadVerifier(config.name.clone()))?);
             } else if v.starts_with("$5$") {
                 user.crypt = Some(v.clone());
@@ -283,16 +284,6 @@ impl Users {
     pub(crate) fn any_without_password(&self) -> bool {
         self.config_users.values().any(|u| u.no_password)
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    if !text.is_ascii() || text.len() % 2 == 1 {
-        return None;
-    }
-    (0..text.len())
-        .step_by(2)
-        .map(|i| u8::from_str_radix(&text[i..i + 2], 16).ok())
-        .collect()
 }
 
 #[cfg(test)]

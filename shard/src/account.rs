@@ -207,7 +207,7 @@ impl ManagementConn {
             return format!("IDENTIFIED BY '{password}'");
         }
         let hash = native_verifier(password.as_bytes());
-        let hex: String = hash.iter().map(|b| format!("{b:02X}")).collect();
+        let hex = hex::encode_upper(hash);
         format!("IDENTIFIED VIA mysql_native_password USING '*{hex}'")
     }
 

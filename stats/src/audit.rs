@@ -74,7 +74,7 @@ pub struct DmlDetail {
 
 fn hash(text: &str) -> String {
     let hash = digest(&SHA256, text.as_bytes());
-    hash.as_ref().iter().map(|b| format!("{b:02x}")).collect()
+    hex::encode(hash)
 }
 
 /// The end of an audit log's hash chain.

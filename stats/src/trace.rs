@@ -18,20 +18,14 @@ pub struct HexBytes<const N: usize>(pub [u8; N]);
 
 impl<const N: usize> fmt::Display for HexBytes<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|b| write!(f, "{b:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 
 impl<const N: usize> HexBytes<N> {
     fn read(text: &[u8]) -> Option<Self> {
         let mut bytes = [0; N];
-        let pairs = text.chunks_exact(2);
-        if text.len() != 2 * N || !text.iter().all(u8::is_ascii_hexdigit) {
-            return None;
-        }
-        for (byte, pair) in bytes.iter_mut().zip(pairs) {
-            *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-        }
+        hex::decode_to_slice(text, &mut bytes).ok()?;
         Some(Self(bytes)).filter(|b| b.0 != [0; N])
     }
 }

@@ -1,6 +1,7 @@
 //! The global id of a distributed transaction.
 
 use catalog::ShardId;
+use hex::FromHex;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -55,15 +56,9 @@ impl Gid {
 
 impl std::fmt::Display for Gid {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // Encoded by hand for speed: each distributed transaction formats its id several times.
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
+        // Does not allocate: each distributed transaction formats its id several times.
         let mut text = [0; 32];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
-            pair.copy_from_slice(&[
-                DIGITS[usize::from(byte >> 4)],
-                DIGITS[usize::from(byte & 15)],
-            ]);
-        }
+        hex::encode_to_slice(self.0, &mut text).map_err(|_| std::fmt::Error)?;
         f.write_str(std::str::from_utf8(&text).unwrap_or_default())
     }
 }
@@ -83,16 +78,7 @@ impl FromStr for Gid {
     type Err = ParseGidError;
 
     fn from_str(text: &str) -> Result<Self, ParseGidError> {
-        let digits = text.as_bytes();
-        if digits.len() != 32 || !digits.iter().all(u8::is_ascii_hexdigit) {
-            return Err(ParseGidError);
-        }
-        let mut bytes = [0; 16];
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks(2)) {
-            let pair = std::str::from_utf8(pair).map_err(|_| ParseGidError)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| ParseGidError)?;
-        }
-        Ok(Self(bytes))
+        FromHex::from_hex(text).map(Self).map_err(|_| ParseGidError)
     }
 }
 

@@ -7,12 +7,9 @@ use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, TableName};
 use schema::{exact_definition, trigger};
 use shard::{Login, ServerConn, ShardError, ShardHandle};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use std::collections::HashMap;
-
-fn quoted(name: &str) -> String {
-    format!("'{}'", name.replace('\\', "\\\\").replace('\'', "''"))
-}
 
 /// Returns a critical finding if the server has tables in the cluster's databases, because their stale rows
 /// would appear in query results.
@@ -24,7 +21,7 @@ pub(crate) async fn check_empty(
     if catalog.databases.is_empty() {
         return Ok(None);
     }
-    let list: Vec<_> = catalog.databases.keys().map(|d| quoted(d)).collect();
+    let list: Vec<_> = catalog.databases.keys().map(|d| quote_string(d)).collect();
     let sql = format!(
         "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA IN ({}) LIMIT 1",
@@ -189,7 +186,7 @@ impl Target<'_> {
         let list = format!(
             "SELECT ROUTINE_TYPE, ROUTINE_NAME, SQL_MODE FROM information_schema.ROUTINES \
              WHERE ROUTINE_TYPE IN ('FUNCTION', 'PROCEDURE') AND ROUTINE_SCHEMA = {}",
-            quote_string(database, false)
+            quote_string(database)
         );
         for row in self.query_source(default_shard, &list).await? {
             let [kind, name, mode] = row.as_slice() else {
@@ -197,11 +194,8 @@ impl Target<'_> {
             };
             let name = format!("{}.{}", quote_name(database), quote_name(name));
             self.run(&format!("USE {}", quote_name(database))).await?;
-            self.run(&format!(
-                "SET SESSION sql_mode = {}",
-                quote_string(mode, false)
-            ))
-            .await?;
+            self.run(&format!("SET SESSION sql_mode = {}", quote_string(mode)))
+                .await?;
             self.run(&format!("DROP {kind} IF EXISTS {name}")).await?;
             self.copy(default_shard, &format!("SHOW CREATE {kind} {name}"), 2)
                 .await?;

@@ -64,7 +64,7 @@ pub(super) fn audit_name() -> String {
 pub(super) fn secret() -> Option<String> {
     let mut random = [0; 16];
     rand::fill(&mut random).ok()?;
-    Some(random.iter().map(|b| format!("{b:02x}")).collect())
+    Some(hex::encode(random))
 }
 
 /// Compares two secrets in constant time.

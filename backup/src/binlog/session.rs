@@ -1,7 +1,7 @@
 //! The session variables under which a logged statement ran.
 
 use super::event::LoggedStatement;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use wire::{Malformed, Reader};
 
 /// The value of the count of updated databases if they are not listed.
@@ -44,7 +44,7 @@ pub(super) fn assignments(
             )?,
             5 => {
                 let zone = String::from_utf8_lossy(short_string(&mut r)?);
-                out.push(format!("time_zone = {}", quote_string(&zone, false)));
+                out.push(format!("time_zone = {}", quote_string(&zone)));
             }
             6 => drop(short_string(&mut r)?),
             7 => numbers(&mut r, &["lc_time_names"], &mut out)?,

@@ -2,7 +2,7 @@
 
 use crate::error::{BackupError, failed};
 use crate::manifest::{Manifest, ManifestKind, RestorePoint, StoredFile};
-use crate::repository::{Repository, codec};
+use crate::repository::Repository;
 use meta_client::clock::now_ms;
 use stats::UtcTimestamp;
 use std::cell::Cell;
@@ -100,7 +100,7 @@ impl<'r> ManifestWriter<'r> {
         } else {
             BACKUP
         };
-        let name = format!("{prefix}{time}-{}", codec::hex(&unique));
+        let name = format!("{prefix}{time}-{}", hex::encode(unique));
         Ok(Self {
             files: FileWriter {
                 repository,

@@ -47,9 +47,7 @@ impl MasterKey {
             }
             Err(error) => return refused(format!("cannot read the key file {error}")),
         };
-        let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-        let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
-        let bytes = bytes.unwrap_or_default();
+        let bytes = hex::decode(text).unwrap_or_default();
         if bytes.len() != AES_256_GCM.key_len() {
             return refused(format!(
                 "{shown} is not a key; create one with: openssl rand -hex 32"
@@ -68,7 +66,7 @@ impl MasterKey {
             cipher: RandomizedNonceKey::new(&AES_256_GCM, derive("files").as_ref())
                 .map_err(failed)?,
             manifests: Some(hmac::Key::new(HMAC_SHA256, derive("manifests").as_ref())),
-            fingerprint: hex(derive("fingerprint").as_ref()),
+            fingerprint: hex::encode(derive("fingerprint")),
         })
     }
 
@@ -110,12 +108,8 @@ fn signed_message(path: &str, content: &[u8]) -> Vec<u8> {
     [path.as_bytes(), b"\0", content].concat()
 }
 
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 pub(super) fn sha256(bytes: &[u8]) -> String {
-    hex(digest(&SHA256, bytes).as_ref())
+    hex::encode(digest(&SHA256, bytes))
 }
 
 pub(crate) fn compress(content: &[u8]) -> Result<Vec<u8>, BackupError> {

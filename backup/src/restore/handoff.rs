@@ -12,7 +12,8 @@ use meta_client::{MetaError, MetaService};
 use mysql_async::prelude::Queryable;
 use shard::Login;
 use shard::account::{AccountName, ManagementConn};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use std::time::Duration;
 
 /// The compressed bytes in one row; a multiple of 3, so that the rows' Base64 can be concatenated.
@@ -47,7 +48,7 @@ pub(super) async fn raise_sequences(
             continue;
         };
         let [database, name] =
-            [&table.name.database, &table.name.table].map(|text| quote_string(text, false));
+            [&table.name.database, &table.name.table].map(|text| quote_string(text));
         let counter = format!(
             "SELECT AUTO_INCREMENT FROM information_schema.TABLES \
              WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name}"

@@ -10,7 +10,7 @@ use ha::server::InstanceConn;
 use ha::snapshot::{account_names, user_databases};
 use mysql_async::prelude::{FromValue, Queryable};
 use shard::GtidSet;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::collections::HashSet;
 use std::time::Duration;
 
@@ -134,10 +134,7 @@ impl RestoreTarget {
                 .into_iter()
                 .map(|(_, name)| name)
                 .collect();
-            let rows = Vec::from_iter(
-                own.iter()
-                    .map(|name| format!("({})", quote_string(name, false))),
-            );
+            let rows = Vec::from_iter(own.iter().map(|name| format!("({})", quote_string(name))));
             conn.run(&format!("INSERT INTO {table} VALUES {}", rows.join(", ")))
                 .await?;
         }
@@ -204,7 +201,7 @@ impl RestoreTarget {
     /// Gives the server to the cluster of `state`. Returns a note about events that do not run.
     pub(super) async fn finish(&mut self, state: &State) -> Result<Option<String>, BackupError> {
         let conn = &mut self.conn;
-        let cluster = quote_string(&state.catalog.cluster, false);
+        let cluster = quote_string(&state.catalog.cluster);
         for sql in [
             "SET SESSION foreign_key_checks = 0",
             "DROP DATABASE IF EXISTS shardwright_move",

@@ -4,9 +4,8 @@
 
 use crate::observation::ReplicaSet;
 use catalog::Instance;
-use shard::commands::variable_literals::hex_of;
 use shard::{ConnClass, GtidSet, Login, PrimaryTerm, ResumePoint, ServerConn, ShardError};
-use sql::ident::quote_string;
+use sql::literal::{hex_bytes, quote_string};
 use std::rc::Rc;
 use std::time::Duration;
 use wire::binlog::{EventContent, event, is_heartbeat};
@@ -105,23 +104,23 @@ impl ErrantBinlog {
 
     async fn store(&self, primary: &Login, file: &[u8]) -> Result<(), SaveError> {
         let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, file);
-        let id = hex_of(&digest.as_ref()[..8]);
-        let instance = quote_string(&self.replica.name, false);
+        let id = hex::encode(&digest.as_ref()[..8]);
+        let instance = quote_string(&self.replica.name);
         let gtids = self.executed.minus(&self.common);
         let mut conn = connect(primary).await?;
         conn.run_write(TABLE).await?;
         conn.run("BEGIN").await?;
         for (piece, bytes) in file.chunks(PIECE_BYTES).enumerate() {
-            let events = hex_of(bytes);
+            let events = hex_bytes(bytes);
             let write = format!(
                 "REPLACE INTO shardwright_sys.errant_binlog (id, piece, instance, gtids, events) \
-                 VALUES ('{id}', {piece}, {instance}, '{gtids}', X'{events}')"
+                 VALUES ('{id}', {piece}, {instance}, '{gtids}', {events})"
             );
             conn.run(&write).await?;
         }
         conn.run_write("COMMIT").await?;
         for (piece, bytes) in file.chunks(PIECE_BYTES).enumerate() {
-            let events = hex_of(bytes).to_ascii_uppercase();
+            let events = hex::encode_upper(bytes);
             let read = format!(
                 "SELECT HEX(events) FROM shardwright_sys.errant_binlog WHERE id = '{id}' AND piece = {piece}"
             );

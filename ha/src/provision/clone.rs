@@ -5,7 +5,7 @@ use crate::server::{InstanceConn, InstanceError};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -84,7 +84,7 @@ async fn is_cloned(
 
 fn donor_address(attempt: &Attempt<'_>) -> String {
     let (host, port) = attempt.shard.primary().address();
-    quote_string(&format!("{host}:{port}"), false)
+    quote_string(&format!("{host}:{port}"))
 }
 
 async fn has_plugin(server: &mut InstanceConn) -> Result<bool, InstanceError> {
@@ -137,7 +137,7 @@ async fn clone(
     }
     server.run("SET SESSION lock_wait_timeout = 60").await?;
     let [user, host, password] =
-        [&login.user, &primary.host, &login.password].map(|t| quote_string(t, false));
+        [&login.user, &primary.host, &login.password].map(|t| quote_string(t));
     let tls = if login.tls_ca.is_some() {
         " REQUIRE SSL"
     } else {

@@ -8,7 +8,7 @@ use catalog::{Instance, InstanceId};
 use mysql_async::prelude::Queryable;
 use shard::account::bypass_lock_name;
 use shard::{GtidSet, TermMarker};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// Selects the client sessions in the process list.
 const CLIENTS: &str = "USER NOT IN ('system user', 'event_scheduler') \
@@ -98,7 +98,7 @@ impl InstanceConn {
         let filled = aws_lc_rs::rand::fill(&mut random);
         filled.map_err(|_| InstanceError::Unexpected("the random generator failed".into()))?;
         // At most 32 characters, of every class that a password policy may ask for.
-        let hex: String = random.iter().map(|b| format!("{b:02x}")).collect();
+        let hex = hex::encode(random);
         let user = replication_user(replica);
         let password = format!("Sw-7{hex}");
         let tls = if self.with_tls { "SSL" } else { "NONE" };
@@ -228,7 +228,7 @@ impl InstanceConn {
     async fn drop_replication_accounts(&mut self, condition: &str) -> Result<(), InstanceError> {
         let sql = format!("SELECT User FROM mysql.user WHERE Host = '%' AND User {condition}");
         for user in self.conn.query::<String, _>(sql).await? {
-            let user = quote_string(&user, false);
+            let user = quote_string(&user);
             self.run(&format!("DROP USER IF EXISTS {user}@'%'")).await?;
         }
         self.kill_matching(&format!("USER {condition}"))
@@ -259,7 +259,7 @@ impl InstanceConn {
             password,
             ..
         } = login;
-        let host = quote_string(&login.host, false);
+        let host = quote_string(&login.host);
         let tls = u8::from(self.with_tls);
         let (change, prefix, positioning) = if self.mariadb {
             // A former primary's own transactions are not in gtid_slave_pos.

@@ -6,6 +6,7 @@ use mysql_async::prelude::Queryable;
 use mysql_async::{Row, Value};
 use sql::ident::{quote_name, quote_names};
 use sql::json_document::{self, Document, DocumentForm};
+use sql::literal::push_quoted;
 
 /// The size at which a statement is complete, unless `max_allowed_packet` demands less.
 const STATEMENT_BYTES: usize = 1 << 20;
@@ -72,18 +73,11 @@ pub(super) struct RowSource {
 fn push_literal(out: &mut Vec<u8>, kind: LiteralKind, value: &[u8]) {
     match kind {
         LiteralKind::Integer => return out.extend_from_slice(value),
-        LiteralKind::Text => out.push(b'\''),
-        LiteralKind::Json => out.extend_from_slice(b"_utf8mb4'"),
-        LiteralKind::Binary => out.extend_from_slice(b"_binary'"),
+        LiteralKind::Text => {}
+        LiteralKind::Json => out.extend_from_slice(b"_utf8mb4"),
+        LiteralKind::Binary => out.extend_from_slice(b"_binary"),
     }
-    for &byte in value {
-        match byte {
-            0 => out.extend_from_slice(b"\\0"),
-            b'\'' | b'\\' => out.extend_from_slice(&[b'\\', byte]),
-            _ => out.push(byte),
-        }
-    }
-    out.push(b'\'');
+    push_quoted(out, value, sql::LexMode::default());
 }
 
 /// Writes a value of [`json_document::select_item`]. Returns its cost for the server, in statement bytes.

@@ -1,6 +1,7 @@
 //! Administrators: the people who log in to the dashboard and the admin API. They are not SQL users.
 
 use crate::{Catalog, Rejected};
+use hex::FromHex;
 use serde::{Deserialize, Serialize};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -78,17 +79,10 @@ impl std::fmt::Debug for AdminVerifier {
 
 impl From<Pbkdf2Hash> for AdminVerifier {
     fn from(parts: Pbkdf2Hash) -> Self {
-        let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|b| format!("{b:02x}")));
-        let salt = hex(&parts.salt);
-        let hash = hex(&parts.hash);
+        let salt = hex::encode(parts.salt);
+        let hash = hex::encode(parts.hash);
         Self(format!("{SCHEME}${}${salt}${hash}", parts.iterations))
     }
-}
-
-fn from_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let byte = |at: usize| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    let bytes: Option<Vec<u8>> = (0..text.len()).step_by(2).map(byte).collect();
-    bytes?.try_into().ok()
 }
 
 impl AdminVerifier {
@@ -99,8 +93,8 @@ impl AdminVerifier {
         };
         Some(Pbkdf2Hash {
             iterations: iterations.parse().ok().filter(|n| ITERATIONS.contains(n))?,
-            salt: from_hex(salt)?,
-            hash: from_hex(hash)?,
+            salt: FromHex::from_hex(salt).ok()?,
+            hash: FromHex::from_hex(hash).ok()?,
         })
     }
 

@@ -272,7 +272,7 @@ impl KeyType {
             }
             KeyType::Binary { .. } => Err(TOO_LONG),
             KeyType::Uuid if bytes.len() == UUID_BYTES => {
-                let digits: String = bytes.iter().map(|b| format!("{b:02x}")).collect();
+                let digits = hex::encode(bytes);
                 uuid_text(digits.as_bytes()).ok_or(TYPE_MISMATCH)
             }
             _ => Err(TYPE_MISMATCH),

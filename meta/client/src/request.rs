@@ -27,7 +27,7 @@ pub(crate) fn random_hex(bytes: usize) -> Result<String, MetaError> {
     let mut buf = vec![0; bytes];
     let failed = |_| MetaError::Unavailable("cannot generate random numbers".to_string());
     aws_lc_rs::rand::fill(&mut buf).map_err(failed)?;
-    Ok(buf.iter().map(|b| format!("{b:02x}")).collect())
+    Ok(hex::encode(buf))
 }
 
 /// Converts a rejection into an error.

@@ -60,5 +60,5 @@ impl Identity {
 /// SHA-256 of a certificate in hexadecimal digits.
 pub(crate) fn fingerprint(certificate: &CertificateDer<'_>) -> String {
     let hash = digest(&SHA256, certificate);
-    hash.as_ref().iter().map(|b| format!("{b:02x}")).collect()
+    hex::encode(hash)
 }

@@ -176,10 +176,7 @@ mod tests {
     #[test]
     fn native_verifier_matches_the_password_function() {
         // SELECT PASSWORD('secret') on MariaDB.
-        let hex: String = native_verifier(b"secret")
-            .iter()
-            .map(|b| format!("{b:02X}"))
-            .collect();
+        let hex = hex::encode_upper(native_verifier(b"secret"));
         assert_eq!(hex, "14E65567ABDB5135D0CFD9A70B3032C179A49EE7");
     }
 

@@ -277,12 +277,8 @@ fn xid(mut reader: Reader<'_>) -> Result<Vec<u8>, Malformed> {
     let format = reader.u32("format id")?;
     let gtrid = reader.u32("gtrid length")?;
     let bqual = reader.u32("bqual length")?;
-    let mut hex = |len: u32| -> Result<String, Malformed> {
-        let bytes = reader.bytes(len as usize, "xid")?;
-        Ok(bytes.iter().map(|b| format!("{b:02x}")).collect())
-    };
-    let gtrid = hex(gtrid)?;
-    let bqual = hex(bqual)?;
+    let gtrid = hex::encode(reader.bytes(gtrid as usize, "xid")?);
+    let bqual = hex::encode(reader.bytes(bqual as usize, "xid")?);
     Ok(format!("X'{gtrid}',X'{bqual}',{format}").into_bytes())
 }
 

@@ -19,7 +19,7 @@ pub fn verifiers(password: &str) -> Result<[String; 2], PasswordHashError> {
         return Err(PasswordHashError(why));
     }
     let native = native_verifier(password.as_bytes());
-    let native: String = native.iter().map(|b| format!("{b:02X}")).collect();
+    let native = hex::encode_upper(native);
     let crypt = ShaCrypt::from(Algorithm::Sha256Crypt)
         .hash_password(password.as_bytes())
         .map_err(|e| PasswordHashError(e.to_string()))?;

@@ -23,7 +23,7 @@ pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> 
     if c.is_word("LIKE") && session.client.settings.is_utf8() {
         return like(session, shard, visible, run).await;
     }
-    let text = listing::databases(visible, mode.no_backslash_escapes, &condition);
+    let text = listing::databases(visible, mode, &condition);
     let request = Request::Query(text.into_bytes().into());
     let options = RelayOptions {
         status_set: run.more,

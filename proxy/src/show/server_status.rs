@@ -13,7 +13,7 @@ use router::plan::utility::listing;
 use shard::ShardError;
 use shard::commands::status::{Scope, StatusVariables};
 use sql::cursor::Cursor;
-use sql::ident::quote_string;
+use sql::literal::quote_string_in;
 use wire::resultset::ResultSet;
 
 /// Sends the variable names and values; `at` is the token index of LIKE or WHERE.
@@ -178,10 +178,10 @@ fn proxy_value(session: &Session, name: &str, value: &str) -> String {
 }
 
 fn where_text(session: &Session, all: &StatusVariables, filter: &str) -> String {
-    let raw = session.client.settings.mode.no_backslash_escapes;
+    let mode = session.client.settings.mode;
     let row = |(name, value): &(String, String)| {
-        let name = quote_string(name, raw);
-        let value = quote_string(value, raw);
+        let name = quote_string_in(name, mode);
+        let value = quote_string_in(value, mode);
         listing::row([("Variable_name", name), ("Value", value)])
     };
     listing::filtered(&Vec::from_iter(all.0.iter().map(row)), filter)

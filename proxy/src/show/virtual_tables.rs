@@ -9,7 +9,7 @@ use catalog::user::VIRTUAL_DATABASE;
 use router::analyze::system_tables::virtual_tables::{VirtualListing, VirtualTable};
 use router::plan::utility::listing::{filtered, row};
 use sql::cursor::Cursor;
-use sql::ident::quote_string;
+use sql::literal::{quote_string, quote_string_in};
 
 /// Lists the virtual tables, or the columns of one of them.
 pub(crate) async fn run(
@@ -25,14 +25,13 @@ pub(crate) async fn run(
         Some(table) => (columns_of(table, listing.full), "Field".to_string()),
     };
     let mode = session.client.settings.mode;
-    let raw = mode.no_backslash_escapes;
     let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
     c.index = listing.condition;
     let mut column = c;
     // DESCRIBE table column
     let named = column.name_or_string().filter(|_| column.at_end());
     let condition = match named {
-        Some(name) => format!(" AND `{first}` LIKE {}", quote_string(&name, raw)),
+        Some(name) => format!(" AND `{first}` LIKE {}", quote_string_in(&name, mode)),
         None => filter_clause::of(c, &first)?,
     };
     run_substitute(session, filtered(&rows, &condition).as_bytes(), run).await
@@ -42,17 +41,13 @@ fn tables(column: &str, full: bool) -> Vec<String> {
     let mut names = VirtualTable::ALL.map(VirtualTable::name);
     names.sort_unstable();
     let kind = full.then_some(("Table_type", "'SYSTEM VIEW'"));
-    let of = |name| {
-        row([(column, &*quote_string(name, false))]
-            .into_iter()
-            .chain(kind))
-    };
+    let of = |name| row([(column, &*quote_string(name))].into_iter().chain(kind));
     names.map(of).into()
 }
 
 fn columns_of(table: VirtualTable, full: bool) -> Vec<String> {
     let of = |(name, kind): &(&str, columns::ColumnKind)| {
-        let [name, kind] = [*name, kind.sql_type()].map(|text| quote_string(text, false));
+        let [name, kind] = [*name, kind.sql_type()].map(|text| quote_string(text));
         let all = [
             ("Field", &*name),
             ("Type", &*kind),

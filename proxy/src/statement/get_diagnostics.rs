@@ -4,8 +4,9 @@ use crate::exec::Run;
 use crate::session::{ExecError, ExecResult, Outcome, Session, setting_checks};
 use crate::show;
 use errors::{ReadError, sqlstate_of};
-use shard::commands::variable_literals::{hex_of, is_null_literal};
+use shard::commands::variable_literals::is_null_literal;
 use sql::diagnostics::{ConditionItem, ConditionNumber, GetDiagnostics, StatementItem};
+use sql::literal::hex_string;
 use wire::reply::OkPacket;
 
 /// Executes GET DIAGNOSTICS, which preserves ROW_COUNT() and the previous statement's warnings.
@@ -120,7 +121,6 @@ fn number_in(session: &Session, name: &str) -> Result<Option<u64>, ExecError> {
 fn string(text: &str) -> String {
     let three_bytes = |c: char| if c.len_utf8() > 3 { '?' } else { c };
     let text: String = text.chars().map(three_bytes).collect();
-    let hex = hex_of(text.as_bytes());
     // No COLLATE clause: older servers use a different name for the collation.
-    format!("_utf8mb3 x'{hex}'")
+    hex_string("utf8mb3", text)
 }

@@ -10,7 +10,7 @@ use crate::model::table_names::Layout;
 use crate::server::primaries::Primaries;
 use catalog::{JobId, TableId};
 use shard::{BinlogPosition, GtidSet, ResumePoint, ServerConn};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// The pseudo table id under which the binlog position is stored.
 const LOG: TableId = TableId(0);
@@ -76,7 +76,7 @@ impl Checkpoint {
             self.job.0,
             self.direction(),
             table.0,
-            quote_string(stored, false)
+            quote_string(stored)
         );
         conn.run(&sql).await?;
         Ok(())

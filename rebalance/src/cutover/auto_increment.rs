@@ -5,7 +5,7 @@ use crate::model::moving_table::MovingTable;
 use crate::model::table_names::{MOVE_DATABASE, quoted};
 use catalog::{ShardId, TableName};
 use shard::{EngineCommand, ServerConn};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::collections::BTreeMap;
 
 /// The next `AUTO_INCREMENT` value, by table.
@@ -32,7 +32,7 @@ pub(crate) async fn read(
             .await?;
     }
     let copies = tables.iter().flat_map(|t| [&t.away.table, &t.shadow.table]);
-    let names: Vec<_> = copies.map(|name| quote_string(name, false)).collect();
+    let names: Vec<_> = copies.map(|name| quote_string(name)).collect();
     let sql = format!(
         "SELECT TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA = '{MOVE_DATABASE}' AND AUTO_INCREMENT IS NOT NULL AND TABLE_NAME IN ({})",

@@ -15,7 +15,8 @@ use schema::translate::{CollationMap, TranslatedItem, TranslatedTable, mismatche
 use schema::{difference, read};
 use shard::{ServerConn, ShardDirectory, ShardError};
 use sql::Flavor;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -99,8 +100,8 @@ async fn read_definition(
     let create = exact_definition(conn, name).await?;
     let sql = format!(
         "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-        quote_string(&name.database, false),
-        quote_string(&name.table, false)
+        quote_string(&name.database),
+        quote_string(&name.table)
     );
     let default = conn.run(&sql).await?.text_rows()?.concat().pop();
     let missing = || ReshardError::new(format!("table {name} does not exist on {}", conn.shard));

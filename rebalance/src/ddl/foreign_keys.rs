@@ -13,7 +13,8 @@ use catalog::{SameName, TableName};
 use schema::foreign_key_text::constraint;
 use schema::read::{ForeignKeyReference, own_foreign_keys, references, table_comment};
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 
 /// ER_CANT_DROP_FIELD_OR_KEY.
 const CANT_DROP_KEY: u16 = 1091;
@@ -60,7 +61,7 @@ pub(crate) async fn sync(
 /// Makes InnoDB read a table's foreign keys again, with a change that has no effect. After a RENAME TABLE was
 /// rolled back, MySQL 8 keeps them under their new names, and cannot drop them.
 async fn reload_keys(conn: &mut ServerConn, name: &TableName) -> Result<(), ReshardError> {
-    let comment = quote_string(&table_comment(conn, name).await?, false);
+    let comment = quote_string(&table_comment(conn, name).await?);
     let table = quoted(name);
     let sql =
         format!("ALTER TABLE {table} ALGORITHM = INPLACE, COMMENT {comment} /* {MOVE_DATABASE} */");

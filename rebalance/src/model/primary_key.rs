@@ -4,7 +4,6 @@ use catalog::SameName;
 use catalog::definition::{Column, ForeignKey, TableDefinition};
 use schema::collation_weights::charset_of;
 use sql::ident::quote_name;
-use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use wire::binlog::FieldValue;
 
@@ -156,16 +155,18 @@ impl PartKind {
             }
             // The binlog has display order, not the byte order in which some UUID versions are stored.
             (PartKind::Uuid, FieldValue::Bytes(b)) => {
-                format!("'{}'", hex(&zero_padded::<16>(b)?, 0))
+                format!("'{}'", padded_hex(&zero_padded::<16>(b)?, 0))
             }
             (PartKind::Signed, FieldValue::Integer { raw, bytes }) => {
                 let unused = 64 - 8 * u32::from(bytes);
                 ((raw << unused) as i64 >> unused).to_string()
             }
             (PartKind::Text(..) | PartKind::Recollated(_), FieldValue::Bytes(b)) => {
-                self.literal_from_result(&hex(b, 0))
+                self.literal_from_result(&padded_hex(b, 0))
             }
-            (PartKind::Bytes(len), FieldValue::Bytes(b)) => self.literal_from_result(&hex(b, *len)),
+            (PartKind::Bytes(len), FieldValue::Bytes(b)) => {
+                self.literal_from_result(&padded_hex(b, *len))
+            }
             (PartKind::Temporal, FieldValue::Date(y, m, d)) => format!("'{y:04}-{m:02}-{d:02}'"),
             (PartKind::Temporal, FieldValue::DateTime((y, m, d), (h, i, s), micros)) => {
                 format!("'{y:04}-{m:02}-{d:02} {h:02}:{i:02}:{s:02}.{micros:06}'")
@@ -217,14 +218,8 @@ fn zero_padded<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
     Some(all)
 }
 
-fn hex(bytes: &[u8], len: usize) -> String {
-    let mut out = String::with_capacity(2 * bytes.len().max(len));
-    let fill = std::iter::repeat_n(&0, len.saturating_sub(bytes.len()));
-    for b in bytes.iter().chain(fill) {
-        // Writing to memory cannot fail.
-        let _ = write!(out, "{b:02X}");
-    }
-    out
+fn padded_hex(bytes: &[u8], len: usize) -> String {
+    hex::encode_upper(bytes) + &"00".repeat(len.saturating_sub(bytes.len()))
 }
 
 impl PrimaryKey {

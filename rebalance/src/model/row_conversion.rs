@@ -3,7 +3,8 @@
 use catalog::definition::{Column, TableDefinition};
 use catalog::reshard::{Conversion, TableMove};
 use schema::definition_change::{DefinitionChange, KeyFit, converts_alike, implicit_default};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 
 /// The SQL fragments with which a server converts the rows of a table.
 #[derive(Debug, Clone)]
@@ -37,12 +38,9 @@ fn settings(conversion: &Conversion) -> String {
     let zone = match conversion.time_zone.as_deref() {
         None => String::new(),
         Some("") => ", time_zone = @@GLOBAL.time_zone".to_string(),
-        Some(zone) => format!(", time_zone = {}", quote_string(zone, false)),
+        Some(zone) => format!(", time_zone = {}", quote_string(zone)),
     };
-    format!(
-        "sql_mode = {}{zone}",
-        quote_string(&conversion.sql_mode, false)
-    )
+    format!("sql_mode = {}{zone}", quote_string(&conversion.sql_mode))
 }
 
 fn retyped(change: &DefinitionChange<'_>) -> Option<[String; 2]> {

@@ -168,20 +168,16 @@ fn slot_terms(from: &Sharding, to: &Sharding) -> Vec<Term> {
 
 /// Returns a key value as an SQL literal; `None` if the server might compare it differently.
 fn literal(kind: &KeyType, value: &KeyValue) -> Option<String> {
-    let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|b| format!("{b:02X}")));
-    Some(match (kind, value) {
-        (_, KeyValue::Null) => "NULL".to_string(),
-        (KeyType::Integer { .. }, KeyValue::Number(n)) => n.to_string(),
-        (KeyType::Date, KeyValue::Time(time)) => format!("'{}'", time.date_text()),
-        (_, KeyValue::Time(time)) => format!("'{}'", time.text(kind.fractional_digits()?)),
-        (KeyType::Text { .. } | KeyType::Uuid, KeyValue::Bytes(text)) if text.is_ascii() => {
-            format!("_utf8mb4 x'{}'", hex(text))
-        }
-        (KeyType::Bytes { .. } | KeyType::Binary { .. }, KeyValue::Bytes(bytes)) => {
-            format!("x'{}'", hex(bytes))
-        }
-        _ => return None,
-    })
+    let compares_equally = match (kind, value) {
+        (_, KeyValue::Null)
+        | (KeyType::Integer { .. }, KeyValue::Number(_))
+        | (KeyType::Date, KeyValue::Time(_))
+        | (KeyType::Bytes { .. } | KeyType::Binary { .. }, KeyValue::Bytes(_)) => true,
+        (_, KeyValue::Time(_)) => kind.fractional_digits().is_some(),
+        (KeyType::Text { .. } | KeyType::Uuid, KeyValue::Bytes(text)) => text.is_ascii(),
+        _ => false,
+    };
+    compares_equally.then(|| schema::partition::key_literal(kind, value))
 }
 
 /// The upper bound of a range partition with a one-column key.

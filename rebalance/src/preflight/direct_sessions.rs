@@ -7,7 +7,7 @@ use crate::server::connections::Servers;
 use catalog::{JobId, ShardId};
 use meta_client::MetaService;
 use shard::ShardDirectory;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ async fn clients(
     let databases = plan
         .tables
         .iter()
-        .map(|table| quote_string(&table.name.database, false));
+        .map(|table| quote_string(&table.name.database));
     let databases = Vec::from_iter(databases).join(", ");
     // The proxies use the management account too, but do not stay in a client's database.
     let sql = format!(
@@ -85,7 +85,7 @@ async fn clients(
          AND USER NOT IN ('system user', 'event_scheduler', 'unauthenticated user') \
          AND (USER <> {} OR DB IN ({databases})) \
          GROUP BY client ORDER BY MAX(DB IN ({databases})) DESC, client",
-        quote_string(&servers.login(shard)?.user, false)
+        quote_string(&servers.login(shard)?.user)
     );
     let rows = conn.run(&sql).await?.text_rows()?;
     let describe = |row: &Vec<String>| Some(format!("{} ({})", row.first()?, row.get(1)?));

@@ -5,7 +5,7 @@ use crate::server::connections::Servers;
 use catalog::routine::RoutineId;
 use catalog::{Catalog, ShardId};
 use shard::ServerConn;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::collections::BTreeSet;
 
 /// Limit on the objects listed in one message.
@@ -25,7 +25,7 @@ pub(crate) async fn find_local_objects(
     shard: ShardId,
 ) -> Result<Vec<String>, ReshardError> {
     let databases: Vec<_> = default_databases(catalog, shard)
-        .map(|d| quote_string(d, false))
+        .map(|d| quote_string(d))
         .collect();
     if databases.is_empty() || !catalog.is_native(shard) {
         return Ok(Vec::new());

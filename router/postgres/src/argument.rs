@@ -1,7 +1,6 @@
 //! The values of a statement's literals and parameters.
 
 use crate::collation::{Charset, PgCollation};
-use crate::names::unhex;
 use chrono::NaiveDateTime;
 use sql::{LexMode, Token, TokenKind};
 use std::borrow::Cow;
@@ -140,7 +139,9 @@ impl<'a> Invocation<'a> {
             }
             TokenKind::Hex => {
                 let digits = raw.get(2..)?;
-                unhex(digits.strip_suffix(b"'").unwrap_or(digits))?.into()
+                hex::decode(digits.strip_suffix(b"'").unwrap_or(digits))
+                    .ok()?
+                    .into()
             }
             _ => return None,
         };

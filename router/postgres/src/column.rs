@@ -2,9 +2,10 @@
 
 use crate::Obstacle;
 use crate::collation::PgCollation;
-use crate::names::{hex, quote};
+use crate::names::quote;
 use chrono::NaiveDate;
 use sql::ident::quote_name;
+use sql::literal::hex_utf8;
 
 /// The MySQL type of a column. `fraction` is the number of digits of fractional seconds.
 #[derive(Debug, Clone, PartialEq)]
@@ -245,7 +246,7 @@ impl PgColumn {
             }
             Kind::Float | Kind::Double => self.kind.canonical(text),
             Kind::Bytes { .. } => format!("x'{text}'"),
-            _ => format!("_utf8mb4 x'{}'", hex(text.as_bytes())),
+            _ => hex_utf8(text.as_bytes()),
         }
     }
 
@@ -276,7 +277,7 @@ impl PgColumn {
     pub fn stored_text(&self, value: &[u8]) -> Result<String, Obstacle> {
         let refuse = |what: &str| Err(Obstacle(format!("{what} in column {}", self.name)));
         if matches!(self.kind, Kind::Bytes { .. }) {
-            return Ok(hex(value));
+            return Ok(hex::encode(value));
         }
         let Ok(text) = std::str::from_utf8(value) else {
             return refuse("a string that is not valid Unicode");

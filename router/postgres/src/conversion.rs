@@ -4,7 +4,6 @@
 use crate::argument::{Argument, Invocation};
 use crate::collation::Charset;
 use crate::column::{Kind, PgColumn, is_date};
-use crate::names::hex;
 use chrono::{NaiveDateTime, TimeDelta};
 
 /// Limits on a decimal argument, from which the size of a computed result is derived.
@@ -230,7 +229,7 @@ pub(crate) fn store(
         Kind::Bytes { max, is_fixed } => {
             let bytes = bytes(argument)?;
             let length = bytes.len() as u64;
-            (length == *max || length < *max && !is_fixed).then(|| hex(bytes))
+            (length == *max || length < *max && !is_fixed).then(|| hex::encode(bytes))
         }
         Kind::Date => datetime(argument, 0)
             .filter(|text| text.len() == 10)
@@ -278,7 +277,7 @@ impl PgConversion {
             Self::Number => exact(),
             Self::Double => double(argument),
             Self::Text(charset) => text(argument, *charset).map(String::from),
-            Self::Bytes => bytes(argument).map(|bytes| format!("\\x{}", hex(bytes))),
+            Self::Bytes => bytes(argument).map(|bytes| format!("\\x{}", hex::encode(bytes))),
             Self::DateTime => datetime(argument, 6).map(String::from),
             Self::Time => time(argument, 6),
             Self::Uuid => uuid(argument),

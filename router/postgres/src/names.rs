@@ -65,20 +65,6 @@ pub fn array<S: AsRef<str>>(values: impl IntoIterator<Item = Option<S>>) -> Stri
     out + "}"
 }
 
-/// Encodes bytes as lower-case hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digits = bytes.iter().flat_map(|b| [b >> 4, b & 15]);
-    digits.map(|d| char::from(DIGITS[usize::from(d)])).collect()
-}
-
-/// Decodes hexadecimal digits; `None` if one is invalid or their number is odd.
-pub fn unhex(digits: &[u8]) -> Option<Vec<u8>> {
-    let digit = |b: &u8| char::from(*b).to_digit(16);
-    let byte = |pair: &[u8]| Some((digit(pair.first()?)? * 16 + digit(pair.get(1)?)?) as u8);
-    digits.chunks(2).map(byte).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

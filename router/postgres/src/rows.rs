@@ -1,7 +1,6 @@
 //! Converts PostgreSQL's values to the rows of a MySQL result set, as its column definitions prescribe.
 
 use crate::collation::Charset;
-use crate::names::unhex;
 use std::borrow::Cow;
 use wire::column::{ResultColumn, column_type as t};
 use wire::double_text::{DECIMALS_FLOATING, text as double_text};
@@ -129,7 +128,7 @@ impl RowEncoder {
                     put_lenenc_bytes(out, value.as_bytes())
                 }
                 (Output::Text(charset), _) => put_lenenc_bytes(out, &charset.encode(value)),
-                (Output::Bytes, _) => put_lenenc_bytes(out, &unhex(value.as_bytes())?),
+                (Output::Bytes, _) => put_lenenc_bytes(out, &hex::decode(value.as_bytes()).ok()?),
                 (Output::Time, RowFormat::Binary) => put_binary_time(out, value)?,
                 (Output::Float | Output::Double, RowFormat::Binary) => {
                     put_binary_value(out, column.kind, value)

@@ -89,16 +89,6 @@ pub fn quote_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     Vec::from_iter(names.into_iter().map(|n| quote_name(n.as_ref()))).join(", ")
 }
 
-/// Quotes `value` as a string literal, valid under any sql_mode whose NO_BACKSLASH_ESCAPES setting matches
-/// `no_backslash_escapes`.
-pub fn quote_string(value: &str, no_backslash_escapes: bool) -> String {
-    let mut escaped = value.replace('\'', "''");
-    if !no_backslash_escapes {
-        escaped = escaped.replace('\\', "\\\\");
-    }
-    format!("'{escaped}'")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -125,7 +115,5 @@ mod tests {
     fn quoting() {
         assert_eq!(quote_name("a`b"), "`a``b`");
         assert_eq!(quote_names(["a", "b`"]), "`a`, `b```");
-        assert_eq!(quote_string("it's \\", false), "'it''s \\\\'");
-        assert_eq!(quote_string("\\", true), "'\\'");
     }
 }

@@ -6,6 +6,7 @@
 mod scalar;
 mod tree;
 
+use crate::literal::hex_utf8;
 use scalar::{Kind, TYPE_NAMES};
 use tree::Tree;
 
@@ -125,8 +126,8 @@ fn form_of(text: &[u8], types: [&[u8]; 3]) -> Result<DocumentForm, &'static str>
         let exact = kind.expression(value);
         let (exact, cost) =
             exact.ok_or("it contains a value that no SQL expression can reproduce")?;
-        let path = crate::literal::hex(tree.path_of(n).as_bytes());
-        sql += &format!(",_utf8mb4 x'{path}',{exact}");
+        let path = hex_utf8(tree.path_of(n).as_bytes());
+        sql += &format!(",{path},{exact}");
         tables_cost += cost;
         if sql.len() + tables_cost > COST_MAX {
             return Err("it contains too many values that lose their type as text");
@@ -171,8 +172,8 @@ mod tests {
         let plain = form("OBJECT;ARRAY,STRING,INTEGER;DOUBLE,OBJECT", text);
         assert_eq!(plain, DocumentForm::Text);
         let typed = form("OBJECT;ARRAY,STRING,DECIMAL;DOUBLE,OBJECT", text);
-        let path = crate::literal::hex(br#"$."a"[1]."c""#);
-        let wanted = format!("JSON_REPLACE(CAST(? AS JSON),_utf8mb4 x'{path}',2.)");
+        let path = hex_utf8(br#"$."a"[1]."c""#);
+        let wanted = format!("JSON_REPLACE(CAST(? AS JSON),{path},2.)");
         assert!(matches!(typed, DocumentForm::Expression { sql, .. } if sql == wanted));
     }
 

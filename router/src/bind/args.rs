@@ -18,7 +18,7 @@ use catalog::{KeyType, KeyUsage, KeyValue, Unroutable};
 use sql::LexMode;
 use sql::decode_call::ConstantArgument;
 use sql::lexer::{Token, TokenKind};
-use sql::literal::unescape;
+use sql::literal::{hex_bytes, unescape};
 use std::borrow::Cow;
 use wire::Reader;
 use wire::column::{ResultColumn, column_type};
@@ -321,7 +321,7 @@ impl Args<'_> {
             ValueSource::Database => "DATABASE()".to_string(),
             ValueSource::Clock(_) => "the current time".to_string(),
             ValueSource::Decoded(site) => match self.decoded(site) {
-                Ok(bytes) => format!("x'{}'", sql::literal::hex(&bytes[..bytes.len().min(32)])),
+                Ok(bytes) => hex_bytes(&bytes[..bytes.len().min(32)]),
                 Err(_) => "the result of the function".to_string(),
             },
             ValueSource::Param(n) => match self.params.get(usize::from(n)) {
@@ -380,11 +380,10 @@ fn hex(raw: &[u8]) -> Option<Vec<u8>> {
 
 /// Decodes hexadecimal digits. An odd number of digits has an implied leading zero.
 pub(super) fn unhex(digits: &[u8]) -> Option<Vec<u8>> {
-    let byte = |pair: &[u8]| {
-        let add = |high: u8, digit: &u8| Some(high << 4 | char::from(*digit).to_digit(16)? as u8);
-        pair.iter().try_fold(0, add)
-    };
-    digits.rchunks(2).rev().map(byte).collect()
+    if digits.len() % 2 == 1 {
+        return hex::decode([b"0".as_slice(), digits].concat()).ok();
+    }
+    hex::decode(digits).ok()
 }
 
 impl Offset {

@@ -4,7 +4,7 @@ use crate::analyze::semi_join::JoinKeyType;
 use crate::bind::filter::{FilterText, is_datetime};
 use catalog::{KeyType, KeyUsage, KeyValue, SameName, ShardId, Sharding};
 use sql::ident::quote_name;
-use sql::literal::hex;
+use sql::literal::{hex_bytes, hex_utf8};
 use std::collections::BTreeSet;
 
 /// The maximum number of values in one IN list. MariaDB converts a longer list to a subquery
@@ -79,10 +79,8 @@ impl KeySet {
             JoinKeyType::DateTime | JoinKeyType::Uuid => {
                 format!("'{}'", String::from_utf8_lossy(value))
             }
-            JoinKeyType::Text | JoinKeyType::Ascii => {
-                format!("_utf8mb4 x'{}'", hex(value))
-            }
-            JoinKeyType::Bytes => format!("x'{}'", hex(value)),
+            JoinKeyType::Text | JoinKeyType::Ascii => hex_utf8(value),
+            JoinKeyType::Bytes => hex_bytes(value),
         }
     }
 

@@ -12,6 +12,7 @@ use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
 use catalog::{Catalog, Placement, ShardId, TableName};
 use errors::ReadError;
 use sql::ident::{quote_name, spelling_of};
+use sql::literal::hex_utf8;
 use sql::splice::Splices;
 use sql::{Flavor, Token};
 
@@ -172,7 +173,7 @@ impl SchemaTableEdit {
         if let Some((_, database)) = listing.filter(|_| !self.keys.is_empty()) {
             let NameFilter { databases, tables } = &self.filter;
             for (column, names) in [(*database, databases), ("TABLE_NAME", tables)] {
-                let mut names = Vec::from_iter(names.iter().flatten().map(|name| literal(name)));
+                let mut names = Vec::from_iter(names.iter().flatten().map(hex_utf8));
                 names.dedup();
                 if !names.is_empty() {
                     conditions.push(format!("{column} IN ({})", names.join(", ")));
@@ -199,8 +200,8 @@ impl UnenforcedKey {
     fn value(&self, column: &str, position: usize, flavor: Flavor) -> String {
         let key = &self.key;
         let rule = |action: Action| match action {
-            Action::Restrict if !flavor.mariadb => literal("NO ACTION"),
-            _ => literal(&action.to_string()),
+            Action::Restrict if !flavor.mariadb => hex_utf8("NO ACTION"),
+            _ => hex_utf8(action.to_string()),
         };
         let text = match column {
             "ORDINAL_POSITION" | "POSITION_IN_UNIQUE_CONSTRAINT" => {
@@ -224,14 +225,8 @@ impl UnenforcedKey {
             "UNIQUE_CONSTRAINT_NAME" => self.referenced_key.as_deref(),
             _ => None,
         };
-        text.map_or_else(|| "NULL".to_string(), literal)
+        text.map_or_else(|| "NULL".to_string(), hex_utf8)
     }
-}
-
-/// Formats a string independently of the session's character set and sql_mode.
-fn literal(text: &str) -> String {
-    let hex = Vec::from_iter(text.bytes().map(|byte| format!("{byte:02X}")));
-    format!("_utf8mb4 X'{}'", hex.concat())
 }
 
 impl NameFilter {

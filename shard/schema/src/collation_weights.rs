@@ -3,6 +3,7 @@
 use catalog::TextRule;
 use catalog::text::weights::{PRINTABLE, Weights};
 use shard::{ServerConn, ShardError};
+use sql::literal::hex_utf8;
 use std::fmt::Write;
 
 /// Recommended maximum number of strings per query.
@@ -39,7 +40,11 @@ pub async fn canonical(
     };
     let response = conn.run(&weights_query(charset, collation, texts)).await?;
     let rows = response.text_rows().map_err(|e| conn.broken(e))?;
-    let mut columns = rows.first().into_iter().flatten().map(|c| from_hex(c));
+    let mut columns = rows
+        .first()
+        .into_iter()
+        .flatten()
+        .map(|c| hex::decode(c).ok());
     let weights = columns.next().flatten().and_then(Weights::new);
     let canonical = columns.map(|weighed| {
         let weighed = weighed.ok_or(UNREPRESENTABLE)?;
@@ -64,9 +69,9 @@ fn weights_query(charset: &str, collation: &str, texts: &[Box<[u8]>]) -> String 
         format!("HEX(WEIGHT_STRING(CONVERT({text} USING {charset}) COLLATE {collation}))")
     };
     let ascii: Vec<u8> = PRINTABLE.collect();
-    let mut sql = format!("SELECT {}", weights(&literal(&ascii)));
+    let mut sql = format!("SELECT {}", weights(&hex_utf8(ascii)));
     for text in texts {
-        let text = literal(text);
+        let text = hex_utf8(text);
         // Writing to a String cannot fail.
         let _ = write!(
             sql,
@@ -78,22 +83,6 @@ fn weights_query(charset: &str, collation: &str, texts: &[Box<[u8]>]) -> String 
     sql
 }
 
-fn literal(text: &[u8]) -> String {
-    let mut out = String::from("_utf8mb4 x'");
-    for b in text {
-        // Writing to a String cannot fail.
-        let _ = write!(out, "{b:02X}");
-    }
-    out.push('\'');
-    out
-}
-
-fn from_hex(digits: &str) -> Option<Vec<u8>> {
-    let pairs = digits.as_bytes().chunks(2);
-    let byte = |pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
-    pairs.map(byte).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -101,10 +90,8 @@ mod tests {
     #[test]
     fn strings_are_sent_as_hex_literals() {
         let sql = weights_query("latin1", "latin1_swedish_ci", &["é'".as_bytes().into()]);
-        assert!(sql.contains("CONVERT(_utf8mb4 x'C3A927' USING latin1) COLLATE latin1_swedish_ci"));
+        assert!(sql.contains("CONVERT(_utf8mb4 x'c3a927' USING latin1) COLLATE latin1_swedish_ci"));
         assert_eq!(charset_of("utf8mb4_general_ci"), Some("utf8mb4"));
         assert_eq!(charset_of("x y"), None);
-        assert_eq!(from_hex("00FF"), Some(vec![0, 255]));
-        assert_eq!(from_hex("-"), None);
     }
 }

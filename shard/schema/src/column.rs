@@ -4,7 +4,7 @@ use crate::read::Row;
 use catalog::definition::{Column, Generated};
 use shard::commands::ddl_validation::ShownColumn;
 use sql::Flavor;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// How a server reports column defaults in information_schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,7 +130,7 @@ impl DefaultFormat {
         match self {
             DefaultFormat::Expressions if text == "NULL" => None,
             DefaultFormat::Values if !is_expression && QUOTED_TYPES.contains(&base) => {
-                Some(quote_string(&text, false))
+                Some(quote_string(&text))
             }
             _ => Some(text),
         }

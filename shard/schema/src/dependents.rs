@@ -4,7 +4,8 @@
 use catalog::SameName;
 use catalog::{Catalog, Placement, Table, TableName};
 use shard::{ServerConn, ShardError};
-use sql::ident::{name_of, quote_string};
+use sql::ident::name_of;
+use sql::literal::quote_string;
 use sql::{Flavor, LexMode, Lexed};
 use std::collections::BTreeMap;
 
@@ -47,12 +48,11 @@ impl SearchScope {
     /// Conditions on a database column, one for each query: only an equality avoids the full scan.
     fn conditions(&self, column: &str, table_column: &str) -> Vec<String> {
         let condition = |(database, base_tables): (&String, &Vec<String>)| {
-            let equals = format!("{column} = {}", quote_string(database, false));
+            let equals = format!("{column} = {}", quote_string(database));
             if base_tables.is_empty() {
                 return equals;
             }
-            let names =
-                Vec::from_iter(base_tables.iter().map(|t| quote_string(t, false))).join(", ");
+            let names = Vec::from_iter(base_tables.iter().map(|t| quote_string(t))).join(", ");
             format!("{equals} AND CAST({table_column} AS BINARY) NOT IN ({names})")
         };
         match self {
@@ -66,7 +66,7 @@ impl SearchScope {
 /// contains `text`.
 fn search_query(text: &str, scope: &SearchScope) -> String {
     let has = |column: &str| {
-        let text = quote_string(&text.to_lowercase(), false);
+        let text = quote_string(&text.to_lowercase());
         format!("LOCATE({text}, LOWER({column})) > 0")
     };
     let parts = [

@@ -10,7 +10,7 @@ use crate::{read, with_backticks};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_name, quote_qualified};
-use sql::literal::unescape;
+use sql::literal::{hex_bytes, unescape};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 use std::ops::Range;
@@ -80,8 +80,7 @@ fn decode_definition(raw: &[u8]) -> Option<String> {
         let literal = raw.get(token.range())?;
         if std::str::from_utf8(literal).is_err() {
             let bytes = unescape(literal, mode)?;
-            let digits: String = bytes.iter().map(|b| format!("{b:02X}")).collect();
-            splices.replace(token.range(), format!(" x'{digits}'"));
+            splices.replace(token.range(), format!(" {}", hex_bytes(bytes)));
         }
     }
     String::from_utf8(splices.apply(raw)).ok()
@@ -113,7 +112,10 @@ pub async fn with_exact_literals(
             return Err(conn.broken(&unreadable));
         }
         for ((at, _), digits) in suspect_literals.iter().zip(values) {
-            splices.replace(tokens[*at].range(), format!("x'{digits}'"));
+            splices.replace(
+                tokens[*at].range(),
+                format!("x'{}'", digits.to_ascii_lowercase()),
+            );
         }
     }
     Ok(String::from_utf8_lossy(&splices.apply(create.as_bytes())).into_owned())
@@ -196,7 +198,7 @@ mod tests {
     fn raw_bytes_become_hex_literals() {
         let raw =
             b"CREATE TABLE `t` (`b` binary(3) DEFAULT '\xff\\0''', `c` char(1) DEFAULT '\xc3\xa9')";
-        let text = "CREATE TABLE `t` (`b` binary(3) DEFAULT  x'FF0027', `c` char(1) DEFAULT 'é')";
+        let text = "CREATE TABLE `t` (`b` binary(3) DEFAULT  x'ff0027', `c` char(1) DEFAULT 'é')";
         assert_eq!(decode_definition(raw).as_deref(), Some(text));
     }
 }

@@ -18,7 +18,8 @@ use catalog::{
 };
 use errors::RuleObstacle;
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_name, quote_names, quote_string};
+use sql::ident::{quote_name, quote_names};
+use sql::literal::quote_string;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// A global index that has yet to be created.
@@ -75,7 +76,7 @@ pub async fn tables_of_job(
     let sql = format!(
         "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} \
          AND INSTR(TABLE_NAME, '{}') = 1",
-        quote_string(database, false),
+        quote_string(database),
         job_prefix(job)
     );
     let rows = read::rows(conn, &sql).await?;

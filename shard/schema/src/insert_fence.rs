@@ -5,7 +5,8 @@
 
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_qualified, quote_string};
+use sql::ident::quote_qualified;
+use sql::literal::quote_string;
 
 /// The start of a fence's name. It shares the reserved prefix of the undo triggers, which keeps it out of the
 /// catalog and out of the clients' reach.
@@ -38,8 +39,8 @@ pub async fn drop_from(conn: &mut ServerConn, table: &TableName) -> Result<(), S
     let sql = format!(
         "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME LIKE '{PREFIX}%'",
-        quote_string(&table.database, false),
-        quote_string(&table.table, false)
+        quote_string(&table.database),
+        quote_string(&table.table)
     );
     let response = conn.run(&sql).await?;
     for name in response.text_rows().map_err(|e| conn.broken(e))?.concat() {

@@ -4,3 +4,5 @@ mod condition;
 pub mod interval;
 pub mod plan;
 pub mod rows;
+
+pub use condition::key_literal;

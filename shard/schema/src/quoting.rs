@@ -1,8 +1,8 @@
 //! Adapts the quoting in SHOW CREATE TABLE output to an sql_mode. The server quotes names according to
 //! ANSI_QUOTES, but always writes strings with backslash escapes.
 
-use sql::ident::{name_of, quote_name, quote_string};
-use sql::literal::unescape;
+use sql::ident::{name_of, quote_name};
+use sql::literal::{quote_string_in, unescape};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, TokenKind};
 
@@ -47,7 +47,7 @@ pub fn for_mode(definition: &str, mode: LexMode) -> String {
         if let Some(value) = literal.and_then(|l| unescape(l, shown)) {
             splices.replace(
                 t.range(),
-                quote_string(&String::from_utf8_lossy(&value), true),
+                quote_string_in(&String::from_utf8_lossy(&value), mode),
             );
         }
     }

@@ -5,7 +5,7 @@ use crate::trigger;
 use catalog::TableName;
 use catalog::definition::{Action, Column, ForeignKey, TableDefinition, UniqueKey};
 use shard::{EngineCommand, ServerConn, ShardError};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use sql::{Flavor, LexMode};
 use std::collections::BTreeMap;
 
@@ -48,9 +48,9 @@ struct Scope<'a> {
 impl Scope<'_> {
     /// Builds a WHERE condition, given the columns that hold the database and table names.
     fn filter(&self, database: &str, table: &str) -> String {
-        let db = quote_string(self.database, false);
+        let db = quote_string(self.database);
         let of_table = self.table.map_or(String::new(), |t| {
-            format!(" AND {table} = {}", quote_string(t, false))
+            format!(" AND {table} = {}", quote_string(t))
         });
         format!("{database} = {db}{of_table}")
     }
@@ -112,8 +112,8 @@ pub async fn referencing_foreign_keys(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Vec<String>, ShardError> {
-    let db = quote_string(&name.database, false);
-    let table = quote_string(&name.table, false);
+    let db = quote_string(&name.database);
+    let table = quote_string(&name.table);
     let sql = format!(
         "SELECT CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS \
          WHERE UNIQUE_CONSTRAINT_SCHEMA = {db} AND REFERENCED_TABLE_NAME = {table} \
@@ -156,8 +156,8 @@ pub async fn own_foreign_keys(
             .engine_values(EngineCommand::ForeignKeys, &[&name.database, &name.table])
             .await;
     }
-    let db = quote_string(&name.database, false);
-    let table = quote_string(&name.table, false);
+    let db = quote_string(&name.database);
+    let table = quote_string(&name.table);
     let sql = format!(
         "SELECT CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS \
          WHERE CONSTRAINT_SCHEMA = {db} AND TABLE_NAME = {table}"
@@ -168,8 +168,8 @@ pub async fn own_foreign_keys(
 
 /// Returns a table's comment; empty if there is no such table.
 pub async fn table_comment(conn: &mut ServerConn, name: &TableName) -> Result<String, ShardError> {
-    let db = quote_string(&name.database, false);
-    let table = quote_string(&name.table, false);
+    let db = quote_string(&name.database);
+    let table = quote_string(&name.table);
     let sql = format!(
         "SELECT TABLE_COMMENT FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA = {db} AND TABLE_NAME = {table}"

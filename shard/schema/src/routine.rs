@@ -15,7 +15,8 @@ use router::analyze::stored_locks::may_lock;
 use shard::account::{Definer, ManagementConn, lock_name};
 use shard::{ConnClass, Login, ServerConn, ShardDirectory, ShardError, ShardHandle};
 use sql::cursor::Cursor;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use sql::{Flavor, LexMode, Lexed, Op};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -386,8 +387,8 @@ async fn is_superuser(conn: &mut ServerConn, user: &str, host: &str) -> Result<b
     let sql = format!(
         "SELECT COUNT(*) FROM mysql.user WHERE User = {} AND Host = {} AND Select_priv = 'Y' \
          AND Insert_priv = 'Y' AND Update_priv = 'Y' AND Delete_priv = 'Y' AND Execute_priv = 'Y'",
-        quote_string(user, false),
-        quote_string(host, false)
+        quote_string(user),
+        quote_string(host)
     );
     Ok(conn.run(&sql).await?.number() == Some(1))
 }
@@ -436,8 +437,8 @@ pub async fn create(conn: &mut ServerConn, routine: &StoredRoutine) -> Result<()
     }
     let settings = format!(
         "SET SESSION sql_mode = {}, collation_connection = {}",
-        quote_string(&definition.sql_mode, false),
-        quote_string(&definition.collation, false)
+        quote_string(&definition.sql_mode),
+        quote_string(&definition.collation)
     );
     let database = format!("USE {}", quote_name(&id.name.database));
     for sql in [&database, &settings, &drop_sql(id), &definition.create] {

@@ -7,7 +7,7 @@ use catalog::{Catalog, Shard, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream;
 use shard::{ConnClass, EngineCommand, HealthStatus, ServerConn, ShardError, ShardMap};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ impl TableSizes {
             return TableSizes::default();
         }
         let databases = catalog.databases.keys();
-        let databases: Vec<_> = databases.map(|d| quote_string(d, false)).collect();
+        let databases: Vec<_> = databases.map(|d| quote_string(d)).collect();
         let condition = format!("TABLE_SCHEMA IN ({})", databases.join(", "));
         let of_shard = async |shard: &Shard| {
             let query = on_shard(shards, shard, &condition);
@@ -85,8 +85,8 @@ pub async fn table_size(
 ) -> Result<Option<TableSize>, ShardError> {
     let condition = format!(
         "TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-        quote_string(&name.database, false),
-        quote_string(&name.table, false)
+        quote_string(&name.database),
+        quote_string(&name.table)
     );
     let found = sizes(conn, &condition, &[&name.database, &name.table])
         .await?
@@ -113,7 +113,7 @@ pub async fn database_sizes(
 ) -> Result<Vec<(TableName, TableSize)>, ShardError> {
     sizes(
         conn,
-        &format!("TABLE_SCHEMA = {}", quote_string(database, false)),
+        &format!("TABLE_SCHEMA = {}", quote_string(database)),
         &[database],
     )
     .await

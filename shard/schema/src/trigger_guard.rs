@@ -9,7 +9,8 @@ use errors::TransactionError;
 use router::parse::trigger_guard::{END, START};
 use shard::{ServerConn, ShardError};
 use sql::cursor::Cursor;
-use sql::ident::{quote_name, quote_qualified, quote_string};
+use sql::ident::{quote_name, quote_qualified};
+use sql::literal::quote_string;
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, NonAscii};
 
@@ -80,8 +81,8 @@ async fn unguarded(
          LEAD(TRIGGER_NAME) OVER (PARTITION BY ACTION_TIMING, EVENT_MANIPULATION ORDER BY ACTION_ORDER), \
          DEFINER, SQL_MODE, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, DATABASE_COLLATION \
          FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} AND EVENT_OBJECT_TABLE = {}",
-        quote_string(&table.database, false),
-        quote_string(&table.table, false)
+        quote_string(&table.database),
+        quote_string(&table.table)
     );
     let mut found = Vec::new();
     for row in rows(conn, &sql).await? {
@@ -132,9 +133,9 @@ async fn replace(
     };
     let settings = format!(
         "SET SESSION sql_mode = {}, character_set_client = {}, collation_connection = {}",
-        quote_string(&trigger.sql_mode, false),
-        quote_string(&trigger.charset, false),
-        quote_string(&trigger.collation, false)
+        quote_string(&trigger.sql_mode),
+        quote_string(&trigger.charset),
+        quote_string(&trigger.collation)
     );
     conn.run(&settings).await?;
     conn.query(&guarded).await?;

@@ -8,7 +8,8 @@ use super::{AccountId, ManagementConn, lock_name, server_grants};
 use crate::error::ShardError;
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 
 /// Host part of definer accounts; matches no client and no account of the server itself. The underscore makes
 /// it a pattern: servers with skip_name_resolve honour patterns but ignore host names.
@@ -170,7 +171,7 @@ impl ManagementConn {
         let own = format!(
             "WHERE Host = '{}' AND User = {}",
             definer.host(),
-            quote_string(&definer.user, false)
+            quote_string(&definer.user)
         );
         let of_database = PrivilegeSet::OF_DATABASES.without(Privilege::DeleteHistory.into());
         let name_if_held =

@@ -94,7 +94,7 @@ impl InternalRole<'_> {
     /// Returns the role's name, which fits MySQL's limit of 32 characters.
     pub fn name(self) -> String {
         let hash = wire::auth::sha2_verifier(self.database.as_bytes());
-        let hex: String = hash.iter().take(9).map(|b| format!("{b:02x}")).collect();
+        let hex = hex::encode(&hash[..9]);
         format!("shardwright_{}{hex}", if self.writes { 'w' } else { 'r' })
     }
 

@@ -7,7 +7,7 @@ use crate::commands::xa::COMMIT_ROLE;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::login::Login;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
 const VERSION: u32 = 1;
@@ -115,7 +115,7 @@ impl ManagementConn {
         if let Some(owner) = self.owner().await? {
             return Ok(owner == cluster);
         }
-        let name = quote_string(cluster, false);
+        let name = quote_string(cluster);
         let sql = format!("INSERT IGNORE INTO shardwright_sys.owner (cluster) VALUES ({name})");
         self.conn.run(&sql).await?;
         // Another cluster may have claimed it first.
@@ -152,14 +152,14 @@ impl ManagementConn {
                 .await
                 .map(drop);
         }
-        let name = quote_string(cluster, false);
+        let name = quote_string(cluster);
         let sql = format!("REPLACE INTO shardwright_sys.owner (cluster) VALUES ({name})");
         self.conn.run(&sql).await.map(drop)
     }
 
     /// Releases `cluster`'s ownership of the server, so that another cluster can claim it.
     pub async fn release_ownership(&mut self, cluster: &str) -> Result<(), ShardError> {
-        let name = quote_string(cluster, false);
+        let name = quote_string(cluster);
         if self.owner().await?.as_deref() == Some(cluster) {
             self.conn.run("DELETE FROM shardwright_sys.place").await?;
         }

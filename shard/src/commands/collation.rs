@@ -2,7 +2,8 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use std::rc::Rc;
 
 /// A collation's pad attribute: how a weight string continues after its last character.
@@ -19,7 +20,7 @@ impl ServerConn {
     pub async fn database_collation(&mut self, name: &str) -> Result<Option<String>, ShardError> {
         let sql = format!(
             "SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {} LIMIT 1",
-            quote_string(name, false)
+            quote_string(name)
         );
         self.own_cell(&sql).await
     }
@@ -97,8 +98,7 @@ fn pad(one: &str, two: &str, three: &str, are_equal: bool) -> Option<Pad> {
     // Multi-level weights are concatenated, so appending characters changes the middle.
     let space = two.strip_prefix(one).filter(|s| !s.is_empty())?;
     (three.strip_prefix(two)? == space).then_some(())?;
-    let bytes = (0..space.len() / 2).map(|i| u8::from_str_radix(&space[2 * i..2 * i + 2], 16).ok());
-    Some(Pad::Spaces(bytes.collect::<Option<Vec<u8>>>()?.into()))
+    Some(Pad::Spaces(hex::decode(space).ok()?.into()))
 }
 
 #[cfg(test)]

@@ -5,7 +5,8 @@ use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::SameName;
 use catalog::{Table, TableName};
-use sql::ident::{quote_name, quote_names, quote_qualified, quote_string};
+use sql::ident::{quote_name, quote_names, quote_qualified};
+use sql::literal::quote_string;
 use std::rc::Rc;
 use wire::reply::ErrPacket;
 
@@ -50,8 +51,8 @@ impl ServerConn {
         let sql = format!(
             "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} \
              AND TABLE_NAME = {}",
-            quote_string(&name.database, false),
-            quote_string(&name.table, false)
+            quote_string(&name.database),
+            quote_string(&name.table)
         );
         let collation = self.rows_of(&sql).await?.into_iter().flatten().next();
         let collation = collation.ok_or_else(|| self.broken("no collation found for the table"))?;
@@ -164,8 +165,8 @@ impl ServerConn {
         let is_small = format!(
             "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {} \
              AND DATA_LENGTH <= {bytes_max}",
-            quote_string(&name.database, false),
-            quote_string(&name.table, false)
+            quote_string(&name.database),
+            quote_string(&name.table)
         );
         // With statement-based logging, replicas would create the copy too.
         if self.logs_temporary_tables().await? || self.rows_of(&is_small).await?.is_empty() {

@@ -4,7 +4,8 @@ use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::{hex_utf8, quote_string};
 
 impl ServerConn {
     /// Returns the CREATE statement of a table, or of a temporary table that shadows it.
@@ -79,13 +80,12 @@ impl ServerConn {
         } else {
             "IS_UPDATABLE = 'YES'"
         };
-        let hex = |name: &str| String::from_iter(name.bytes().map(|b| format!("{b:02x}")));
         // Hex literals are independent of NO_BACKSLASH_ESCAPES.
-        let database = hex(&view.database);
-        let name = hex(&view.table);
+        let database = hex_utf8(&view.database);
+        let name = hex_utf8(&view.table);
         let sql = format!(
             "SELECT MIN({merged}) FROM information_schema.VIEWS \
-             WHERE TABLE_SCHEMA = _utf8mb4 x'{database}' AND TABLE_NAME = _utf8mb4 x'{name}' LIMIT 1"
+             WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} LIMIT 1"
         );
         Ok(self.run(&sql).await?.number() == Some(1))
     }
@@ -114,8 +114,8 @@ impl ServerConn {
         let sql = format!(
             "SELECT AUTO_INCREMENT FROM information_schema.TABLES \
              WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-            quote_string(&table.database, false),
-            quote_string(&table.table, false)
+            quote_string(&table.database),
+            quote_string(&table.table)
         );
         let response = self.run(&sql).await;
         self.dirty |= !mariadb;

@@ -2,7 +2,7 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::collections::BTreeMap;
 
 /// ER_INCORRECT_GLOBAL_LOCAL_VAR: the variable has no session scope.
@@ -50,7 +50,7 @@ fn literal(value: &str) -> String {
     if is_number {
         value.to_string()
     } else {
-        quote_string(value, false)
+        quote_string(value)
     }
 }
 

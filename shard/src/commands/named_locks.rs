@@ -3,11 +3,11 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// Hashes a name to fit the server's limit of 64 characters.
 fn hashed(name: &str) -> String {
-    format!("LEFT(SHA2({}, 256), 60)", quote_string(name, false))
+    format!("LEFT(SHA2({}, 256), 60)", quote_string(name))
 }
 
 impl ServerConn {
@@ -26,12 +26,8 @@ impl ServerConn {
     /// Returns those of a client's lock names that this connection holds. The names are not hashed, and must
     /// contain no backslash.
     pub async fn held_locks(&mut self, names: &[String]) -> Result<Vec<String>, ShardError> {
-        let is_held = |name: &String| {
-            format!(
-                "IS_USED_LOCK({}) <=> CONNECTION_ID()",
-                quote_string(name, false)
-            )
-        };
+        let is_held =
+            |name: &String| format!("IS_USED_LOCK({}) <=> CONNECTION_ID()", quote_string(name));
         let list = Vec::from_iter(names.iter().map(is_held)).join(", ");
         let response = self.run_internal(&format!("SELECT {list} LIMIT 1")).await?;
         let row = response.text_rows().map_err(|e| self.broken(e))?.concat();

@@ -4,7 +4,8 @@ use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::global_index::ValueClass;
 use catalog::{Table, TableName};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 
 /// The number of values that one query looks up.
 const LOOKUPS_MAX: usize = 200;
@@ -38,7 +39,7 @@ impl ServerConn {
         let literal = |(name, value): (&String, String)| match class(name) {
             Some(ValueClass::Number) => value,
             Some(ValueClass::Bytes) => format!("X'{value}'"),
-            _ => quote_string(&value, false),
+            _ => quote_string(&value),
         };
         let literals = |row: Vec<String>| Vec::from_iter(columns.iter().zip(row).map(literal));
         Ok(self

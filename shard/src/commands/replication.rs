@@ -7,7 +7,7 @@ use crate::gtid::GtidSet;
 use crate::term::TermMarker;
 use errors::AvailabilityError;
 use sql::Flavor;
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 impl ServerConn {
     /// The server's binlog position as GTIDs, in its own notation; empty if it logs no GTIDs.
@@ -39,7 +39,7 @@ impl ServerConn {
             let missing = parse(wanted).and_then(|w| Ok(w.minus(&parse(&applied)?)));
             return Ok(missing.map_err(|e| self.broken(e))?.to_string());
         }
-        let wanted = quote_string(&wanted.replace('\n', ""), false);
+        let wanted = quote_string(&wanted.replace('\n', ""));
         let sql = format!("SELECT GTID_SUBTRACT({wanted}, @@global.gtid_executed) LIMIT 1");
         self.cell_of(&sql, 0).await
     }

@@ -8,7 +8,7 @@ use wire::reply::ErrPacket;
 
 /// Compares a column with a name, whatever the connection's character set is.
 fn is_named(column: &str, name: &str) -> String {
-    let hex = String::from_iter(name.bytes().map(|b| format!("{b:02X}")));
+    let hex = hex::encode_upper(name);
     format!("HEX({column}) = '{hex}'")
 }
 

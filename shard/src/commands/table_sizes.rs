@@ -4,7 +4,7 @@ use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::TableName;
-use sql::ident::quote_string;
+use sql::literal::quote_string_in;
 use std::collections::BTreeSet;
 
 /// The sizes that [`ServerConn::sizes_of`] reads.
@@ -37,13 +37,12 @@ impl ServerConn {
         Ok(rows.filter_map(|row| row.into_iter().next()).collect())
     }
 
-    /// Returns the sizes of those of `tables` that the account can see. `raw` is the connection's
-    /// NO_BACKSLASH_ESCAPES.
+    /// Returns the sizes of those of `tables` that the account can see. `mode` is the connection's.
     pub async fn sizes_of(
         &mut self,
         tables: &[&TableName],
         query: SizeQuery<'_>,
-        raw: bool,
+        mode: sql::LexMode,
     ) -> Result<Vec<SizeRow>, ShardError> {
         if !self.engine.is_native() {
             let sizes = self
@@ -71,7 +70,7 @@ impl ServerConn {
                 .collect());
         }
         let list = |part: fn(&TableName) -> &str| {
-            let names = BTreeSet::from_iter(tables.iter().map(|t| quote_string(part(t), raw)));
+            let names = BTreeSet::from_iter(tables.iter().map(|t| quote_string_in(part(t), mode)));
             Vec::from_iter(names).join(", ")
         };
         let sql = format!(

@@ -2,6 +2,7 @@
 
 use crate::{ServerConn, ShardError, TextRow};
 use sql::ident::quote_name;
+use sql::literal::hex_string;
 use sql::parameters::ParameterValue;
 use wire::charset::charset_of;
 use wire::column::{ResultColumn, column_type as t};
@@ -153,11 +154,6 @@ fn is_plain(text: &[u8]) -> bool {
     text.iter().all(plain)
 }
 
-/// Encodes bytes as lower-case hexadecimal.
-pub fn hex_of(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
-}
-
 fn system_literal(cell: Option<Vec<u8>>, column: &ResultColumn) -> String {
     let Some(bytes) = cell else {
         return "NULL".to_string();
@@ -167,7 +163,7 @@ fn system_literal(cell: Option<Vec<u8>>, column: &ResultColumn) -> String {
     let text = String::from_utf8_lossy(&bytes);
     if !is_plain(&bytes) {
         let charset = charset_of(column.collation).unwrap_or("utf8mb4");
-        format!("_{charset} x'{}'", hex_of(&bytes))
+        hex_string(charset, &bytes)
     } else if is_number(column.kind) {
         text.into_owned()
     } else {
@@ -269,7 +265,7 @@ mod tests {
 
     fn of(kind: u8, flags: u16, value: &str) -> String {
         let some = |s: &str| Some(s.as_bytes().to_vec());
-        let hex = hex_of(value.as_bytes());
+        let hex = hex::encode(value.as_bytes());
         let collation = some("latin1_swedish_ci");
         user_literal(some(value), some(&hex), collation, &column(kind, flags))
     }

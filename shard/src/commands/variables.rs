@@ -5,7 +5,8 @@ use super::xa::COMMIT_ROLE;
 use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
 use crate::settings::WAIT_TIMEOUT;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string_in;
 use sql::parameters::ParameterValue;
 use sql::user_variable::canonical_name;
 use wire::framer::Expect;
@@ -109,14 +110,13 @@ impl ServerConn {
             .await
     }
 
-    /// Returns the named session variables as SHOW prints them. `raw` is the connection's
-    /// NO_BACKSLASH_ESCAPES.
+    /// Returns the named session variables as SHOW prints them. `mode` is the connection's.
     pub async fn shown_variables(
         &mut self,
         names: &[String],
-        raw: bool,
+        mode: sql::LexMode,
     ) -> Result<Vec<(String, String)>, ShardError> {
-        let names = Vec::from_iter(names.iter().map(|n| quote_string(n, raw))).join(", ");
+        let names = Vec::from_iter(names.iter().map(|n| quote_string_in(n, mode))).join(", ");
         self.pairs_of(&format!(
             "SHOW SESSION VARIABLES WHERE Variable_name IN ({names})"
         ))

@@ -16,7 +16,8 @@ use catalog::TableName;
 use catalog::definition::{Action, ForeignKey};
 use errors::TransactionError;
 use schema::child_keys::ChildKey;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The alias of every table that the trigger reads.
@@ -263,7 +264,7 @@ fn restrict(child: &TableName, key: &ForeignKey) -> String {
         child.quoted(),
         quote_name(&key.name)
     );
-    let text = quote_string(&text, false);
+    let text = quote_string(&text);
     format!("SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = 1451, MESSAGE_TEXT = {text}; ")
 }
 

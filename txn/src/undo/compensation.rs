@@ -12,8 +12,9 @@ use super::entry::{Change, ColumnState, Entry, Restore, RowState};
 use super::name::{LOCK_TABLE, PROVISIONAL};
 use super::queries::NO_SUCH_TABLE;
 use super::statements::{list, lock_branch, span};
-use super::table::{UndoTable, literal, purge};
+use super::table::{UndoTable, purge};
 use catalog::TableName;
+use sql::literal::hex_bytes;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
 use std::ops::RangeInclusive;
@@ -429,7 +430,7 @@ impl Compensation {
     }
 
     fn delete_provisional(&mut self) -> UndoStep {
-        let gid = literal(&self.gid);
+        let gid = hex_bytes(self.gid);
         let sql = format!("DELETE FROM {PROVISIONAL} WHERE gid = {gid}");
         self.run(Phase::DeleteProvisional, sql)
     }
@@ -441,7 +442,7 @@ impl Compensation {
                 self.run(Phase::PurgeLog(table), sql)
             }
             None => {
-                let gid = literal(&self.gid);
+                let gid = hex_bytes(self.gid);
                 let sql = format!(
                     "DELETE g FROM {LOCK_TABLE} AS g FORCE INDEX (gid) WHERE g.gid = {gid}"
                 );

@@ -2,10 +2,10 @@
 //! disable these checks, so rows may have violated them before the transaction or between its statements.
 
 use super::column;
-use super::table::{UndoTable, literal};
+use super::table::UndoTable;
 use catalog::TableName;
 use catalog::definition::ForeignKey;
-use sql::ident::quote_string;
+use sql::literal::{hex_bytes, quote_string};
 use std::ops::RangeInclusive;
 
 /// The `sql_mode` of undo connections, without strict mode.
@@ -102,7 +102,7 @@ impl UndoTable {
                 // Generated columns are not logged, so an operator has to check.
                 "TRUE".to_string()
             };
-            let name = quote_string(&key.name, false);
+            let name = quote_string(&key.name);
             format!("WHEN kept.undo_op IN ({image_filter}) AND {has_orphans} THEN {name} ")
         };
         let parents = self.definition.foreign_keys.iter();
@@ -116,7 +116,7 @@ impl UndoTable {
              WHERE kept.undo_gid = {} AND kept.undo_seq BETWEEN {} AND {} HAVING broken IS NOT NULL LIMIT 1",
             put_back.chain(taken_away).collect::<String>(),
             self.name(),
-            literal(gid),
+            hex_bytes(gid),
             seqs.start(),
             seqs.end()
         )

@@ -5,14 +5,14 @@ use super::lock_records::UNDONE;
 use super::name::{PROVISIONAL, undo_table};
 use super::queries::{delete_if_exists, undo_tables_with, values_if_exists};
 use super::statements::lock_branch;
-use super::table::{literal, purge};
+use super::table::purge;
 use super::{
     Compensation, ConflictPolicy, LoggedTables, SESSION, UndoOutcome, UndoResponse, UndoStep,
     UndoTable,
 };
 use catalog::TableName;
 use shard::{ConnClass, Login, ServerConn, ShardError};
-use sql::ident::quote_string;
+use sql::literal::{hex_bytes, quote_string};
 use std::rc::Rc;
 
 /// The table of decision records.
@@ -112,7 +112,7 @@ pub(crate) struct PendingUndo {
 
 /// Returns true if an operator has recorded a decision for the transaction on this participant.
 async fn is_decided(conn: &mut ServerConn, gid: &[u8; 16]) -> Result<bool, ShardError> {
-    let gid = literal(gid);
+    let gid = hex_bytes(gid);
     let sql = format!("SELECT COUNT(*) FROM {DECISIONS} WHERE gid = {gid}");
     Ok(conn.run(&sql).await?.number() != Some(0))
 }
@@ -123,7 +123,7 @@ pub(crate) async fn decide(
     gid: &[u8; 16],
     commit: bool,
 ) -> Result<(), ShardError> {
-    let gid = literal(gid);
+    let gid = hex_bytes(gid);
     let state = if commit { "committed" } else { "aborted" };
     let sql = format!("INSERT IGNORE INTO {DECISIONS} (gid, state) VALUES ({gid}, '{state}')");
     conn.run(&sql).await.map(drop)
@@ -173,8 +173,8 @@ impl UndoConnection {
             let why: String = why.chars().take(OBSTACLE_CHARS_MAX).collect();
             let sql = format!(
                 "UPDATE {PROVISIONAL} SET obstacle = {} WHERE gid = {}",
-                quote_string(&why, false),
-                literal(&gid)
+                quote_string(&why),
+                hex_bytes(gid)
             );
             self.conn.run(&sql).await?;
         }
@@ -241,7 +241,7 @@ impl UndoConnection {
         for (log_table, table) in changed {
             let sql = format!(
                 "SELECT 1 FROM {log_table} WHERE undo_gid = {} LIMIT 1",
-                literal(gid)
+                hex_bytes(gid)
             );
             if !values_if_exists(&mut self.conn, &sql).await?.is_empty() {
                 return Ok(Some(UndoOutcome::Blocked {
@@ -266,7 +266,7 @@ pub async fn purge_undo_log<'t>(
         delete_if_exists(conn, &purge(&undo_table(table), gids)).await?;
     }
     // Delete the provisional record last: while it exists, recovery finds the branch.
-    let gids: Vec<String> = gids.iter().map(literal).collect();
+    let gids: Vec<String> = gids.iter().map(hex_bytes).collect();
     let sql = format!(
         "DELETE FROM {PROVISIONAL} WHERE gid IN ({})",
         gids.join(", ")
@@ -281,10 +281,10 @@ pub(crate) async fn finalize_commit(
     gid: [u8; 16],
 ) -> Result<(), ShardError> {
     lock_records::signal_and_remove(conn, &[gid]).await?;
-    let log_tables = undo_tables_with(conn, &format!("undo_gid = {}", literal(&gid))).await?;
+    let log_tables = undo_tables_with(conn, &format!("undo_gid = {}", hex_bytes(gid))).await?;
     conn.run("START TRANSACTION").await?;
     let mut done = async || -> Result<(), ShardError> {
-        let gid_text = literal(&gid);
+        let gid_text = hex_bytes(gid);
         let sql = format!("DELETE FROM {PROVISIONAL} WHERE gid = {gid_text}");
         conn.run(&sql).await?;
         for log_table in &log_tables {
@@ -306,9 +306,9 @@ pub async fn purge_abandoned(conn: &mut ServerConn, before: [u8; 16]) -> Result<
     // Uncommitted entries are not visible.
     let is_abandoned = format!(
         "undo_gid < {} AND undo_gid NOT IN (SELECT p.gid FROM {PROVISIONAL} AS p)",
-        literal(&before)
+        hex_bytes(before)
     );
-    for log_table in undo_tables_with(conn, &format!("undo_gid < {}", literal(&before))).await? {
+    for log_table in undo_tables_with(conn, &format!("undo_gid < {}", hex_bytes(before))).await? {
         let sql = format!(
             "SELECT DISTINCT HEX(undo_gid) FROM {log_table} WHERE {is_abandoned} LIMIT 1000"
         );

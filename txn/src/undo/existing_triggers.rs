@@ -5,7 +5,8 @@ use super::queries::texts;
 use super::triggers::UndoTrigger;
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_qualified, quote_string};
+use sql::ident::quote_qualified;
+use sql::literal::quote_string;
 
 /// A trigger on a shard, of the undo log or of a user.
 #[derive(Debug)]
@@ -28,8 +29,8 @@ impl ExistingTrigger {
                 "SELECT TRIGGER_NAME, CONCAT(ACTION_TIMING, ' ', EVENT_MANIPULATION), \
                  SUBSTRING_INDEX(LEFT(ACTION_STATEMENT, 20), ':', 1) FROM information_schema.TRIGGERS \
                  WHERE EVENT_OBJECT_SCHEMA = {} AND EVENT_OBJECT_TABLE = {} ORDER BY ACTION_ORDER",
-                quote_string(&table.database, false),
-                quote_string(&table.table, false)
+                quote_string(&table.database),
+                quote_string(&table.table)
             );
             for row in texts(conn, &sql).await? {
                 let [name, when, label] = <[String; 3]>::try_from(row).unwrap_or_default();

@@ -11,7 +11,7 @@ use super::lock_procedure::Operation;
 use super::name::GID;
 use super::table::UndoTable;
 use catalog::definition::{Column, TableDefinition, UniqueKey};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// Number of leading characters of a value that are hashed. Longer values with the same prefix share a lock
 /// record.
@@ -67,7 +67,7 @@ impl LockedKey {
 }
 
 fn hash(tag: &str, values: &str, bytes: usize) -> String {
-    let tag = quote_string(&format!("{tag}:"), false);
+    let tag = quote_string(&format!("{tag}:"));
     format!("LEFT(UNHEX(SHA2(CONCAT({tag}, {values}), 256)), {bytes})")
 }
 

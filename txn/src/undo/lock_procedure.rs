@@ -12,7 +12,7 @@ use super::name::{self, DEFINER, GID, LOCK_TABLE, NEW_PARENT, SCHEMA};
 use super::queries::texts;
 use errors::{ClientError, TransactionError};
 use shard::{ServerConn, ShardError};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// How long a writer waits for a transaction's signal, polling every millisecond. It holds the InnoDB row
 /// lock meanwhile, so this is much shorter than an ordinary lock wait.
@@ -198,7 +198,7 @@ fn wait_for_signal(holder: &str) -> String {
 /// that the proxy recognizes.
 fn wait_while(condition: &str, abort_if: &str, step: &str) -> String {
     let error = ClientError::from(TransactionError::RowInDoubt);
-    let text = quote_string(&error.to_string(), false);
+    let text = quote_string(&error.to_string());
     format!(
         "BEGIN DECLARE waited_ms INT DEFAULT 0; WHILE {condition} DO \
          IF waited_ms >= {WAIT_MS} OR {abort_if} THEN \

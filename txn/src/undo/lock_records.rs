@@ -4,9 +4,9 @@
 use super::lock_bypass::LockKind;
 use super::name::{LOCK_TABLE, NEW_PARENT, PROVISIONAL};
 use super::queries::{delete_if_exists, texts, values_if_exists};
-use super::table::literal;
 use crate::Gid;
 use shard::{ServerConn, ShardError};
+use sql::literal::hex_bytes;
 use std::time::Duration;
 
 /// The signal that the coordinator has committed. The named lock is never taken before that is certain.
@@ -51,7 +51,7 @@ pub(super) async fn signal_outcome(
 
 /// The FROM clause and condition for the lock records of these transactions.
 fn records_of(gids: &[[u8; 16]]) -> String {
-    let list = Vec::from_iter(gids.iter().map(literal)).join(", ");
+    let list = Vec::from_iter(gids.iter().map(hex_bytes)).join(", ");
     format!("{LOCK_TABLE} FORCE INDEX (gid) WHERE gid IN ({list})")
 }
 

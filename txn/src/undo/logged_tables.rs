@@ -2,10 +2,10 @@
 //! hundreds of undo tables, so only the tables that the transaction has used are read.
 
 use super::queries::{system_table_comment, system_tables, undo_tables_with};
-use super::table::literal;
 use super::{UndoTable, table_metadata};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
+use sql::literal::hex_bytes;
 
 /// Tables of a shard that may have undo log entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl LoggedTables {
     /// Reads at least the tables in which a transaction has undo log entries. Uncommitted changes of its
     /// branch are not visible.
     pub async fn of(conn: &mut ServerConn, gid: &[u8; 16]) -> Result<Self, ShardError> {
-        let used = undo_tables_with(conn, &format!("undo_gid = {}", literal(gid))).await?;
+        let used = undo_tables_with(conn, &format!("undo_gid = {}", hex_bytes(gid))).await?;
         Self::described(conn, used).await
     }
 

@@ -2,7 +2,7 @@
 
 use catalog::TableName;
 use errors::{ClientError, TransactionError};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 
 /// The proxies' system database on every shard.
 pub(super) const SCHEMA: &str = "shardwright_sys";
@@ -100,6 +100,6 @@ pub(super) fn signal(error: TransactionError) -> String {
         "SIGNAL SQLSTATE '{}' SET MYSQL_ERRNO = {}, MESSAGE_TEXT = {}; ",
         error.code().sqlstate,
         error.code().number,
-        quote_string(&error.to_string(), false)
+        quote_string(&error.to_string())
     )
 }

@@ -3,22 +3,23 @@
 use super::column;
 use super::entry::{Change, Entry, Restore};
 use super::name::PROVISIONAL;
-use super::table::{UndoTable, literal};
+use super::table::UndoTable;
 use catalog::definition::{Action, Column};
 use sql::ident::quote_name;
+use sql::literal::hex_bytes;
 use std::ops::RangeInclusive;
 
 /// Locks the branch's provisional record, if it exists. Uses NOWAIT, because another proxy may hold the
 /// record until the coordinator responds.
 pub(super) fn lock_branch(gid: &[u8; 16]) -> String {
-    let gid = literal(gid);
+    let gid = hex_bytes(gid);
     format!("SELECT 1 FROM {PROVISIONAL} WHERE gid = {gid} FOR UPDATE NOWAIT")
 }
 
 /// Selects a transaction's newest changes with a sequence number under `below`, across all tables, newest
 /// first.
 pub(super) fn list(tables: &[UndoTable], gid: &[u8; 16], below: Option<u64>, max: usize) -> String {
-    let gid = literal(gid);
+    let gid = hex_bytes(gid);
     let of_table = |(i, t): (usize, &UndoTable)| {
         let below = below.map_or(String::new(), |b| format!(" AND undo_seq < {b}"));
         format!(
@@ -79,7 +80,7 @@ impl UndoTable {
         let to = seqs.end();
         format!(
             "kept.undo_gid = {} AND kept.undo_op = '{image}' AND kept.undo_seq BETWEEN {from} AND {to}",
-            literal(gid)
+            hex_bytes(gid)
         )
     }
 
@@ -250,7 +251,7 @@ impl UndoTable {
             "SELECT {} FROM {} WHERE undo_gid = {} AND undo_seq = {seq} LIMIT 1",
             names.join(", "),
             self.name(),
-            literal(gid)
+            hex_bytes(gid)
         )
     }
 }

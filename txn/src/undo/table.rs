@@ -8,7 +8,7 @@ use super::{column, generated_columns, name};
 use catalog::TableName;
 use catalog::definition::{Action, Column, TableDefinition, UniqueKey};
 use schema::child_keys::ChildKey;
-use sql::ident::quote_string;
+use sql::literal::{hex_bytes, quote_string};
 
 /// Table metadata that the table's own definition does not contain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -179,7 +179,7 @@ impl UndoTable {
              PRIMARY KEY (undo_gid, undo_seq, undo_op)) ENGINE=InnoDB STATS_PERSISTENT=0 COMMENT={}",
             self.name(),
             columns.join(", "),
-            quote_string(&self.comment(), false)
+            quote_string(&self.comment())
         )
     }
 }
@@ -206,15 +206,9 @@ pub(super) fn shares_column(a: &[String], b: &[String]) -> bool {
     a.iter().any(|name| has_column(b, name))
 }
 
-/// Formats a gid as a SQL hexadecimal literal.
-pub(super) fn literal(gid: &[u8; 16]) -> String {
-    let digits: String = gid.iter().map(|b| format!("{b:02x}")).collect();
-    format!("x'{digits}'")
-}
-
 /// A statement that deletes the entries of finished transactions from an undo table.
 pub(super) fn purge(undo_table: &str, gids: &[[u8; 16]]) -> String {
-    let gids: Vec<String> = gids.iter().map(literal).collect();
+    let gids: Vec<String> = gids.iter().map(hex_bytes).collect();
     let gids = gids.join(", ");
     format!("DELETE FROM {undo_table} WHERE undo_gid IN ({gids})")
 }

@@ -8,7 +8,7 @@ use catalog::TableName;
 use catalog::definition::Action;
 use schema::child_keys;
 use shard::{ServerConn, ShardError};
-use sql::ident::quote_string;
+use sql::literal::quote_string;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads a table's definition from the server and derives its undo table. Returns `None` if the table does
@@ -59,8 +59,8 @@ pub(super) async fn fits(
 pub(super) fn is_table(table: &TableName) -> String {
     format!(
         "TABLE_SCHEMA = {} AND TABLE_NAME = {}",
-        quote_string(&table.database, false),
-        quote_string(&table.table, false)
+        quote_string(&table.database),
+        quote_string(&table.table)
     )
 }
 

@@ -11,7 +11,7 @@ use crate::statement::parameter_conversion;
 use errors::PrepareError;
 use router::parse::tokens::is_word;
 use sql::lexer::TokenKind;
-use sql::literal::quoted;
+use sql::literal::{hex_string, quoted};
 use sql::parameters::ParameterValue;
 use sql::splice::Splices;
 use sql::{LexMode, Lexed};
@@ -65,7 +65,7 @@ fn literal(value: ParameterValue, mode: LexMode) -> Vec<u8> {
         ParameterValue::Literal(written) => written,
         ParameterValue::Unsigned(digits) => digits.into(),
         ParameterValue::Text(text) => quoted(&text, mode),
-        ParameterValue::Bytes(bytes) => hex(&bytes),
+        ParameterValue::Bytes(bytes) => hex_string("binary", bytes).into(),
     }
 }
 
@@ -143,13 +143,6 @@ fn time(sent: &[u8]) -> String {
     )
 }
 
-/// Formats a binary literal. Without `_binary`, MySQL would treat it as an integer when comparing it with a
-/// number.
-fn hex(bytes: &[u8]) -> Vec<u8> {
-    let digits = bytes.iter().map(|b| format!("{b:02x}"));
-    format!("_binary x'{}'", digits.collect::<String>()).into()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -162,7 +155,8 @@ mod tests {
         };
         assert_eq!(quoted(br"it's \", LexMode::default()), br"'it''s \\'");
         assert_eq!(quoted(br"\", raw), br"'\'");
-        assert_eq!(hex(&[0, 255]), b"_binary x'00ff'");
+        let bytes = ParameterValue::Bytes(vec![0, 255]);
+        assert_eq!(literal(bytes, raw), b"_binary x'00ff'");
         assert_eq!(time(&[0]), "TIME'00:00:00'");
         let sent = [12, 1, 1, 0, 0, 0, 2, 3, 4, 5, 0, 0, 0];
         assert_eq!(time(&sent), "TIME'-26:03:04.000005'");

@@ -3,8 +3,8 @@
 
 use crate::session::Session;
 use crate::session::client_state::ClientState;
-use sql::ident::quote_string;
 use sql::lexer::{Op, Token, TokenKind};
+use sql::literal::quote_string_in;
 use sql::splice::Splices;
 
 /// A literal long enough to have the type BIGINT.
@@ -153,7 +153,7 @@ fn function(client: &ClientState, word: &[u8], is_call: bool, mariadb: bool) -> 
     let last = &client.last;
     let host = client.info.host.rsplit_once(':').map_or("%", |(h, _)| h);
     let user = &client.user.name;
-    let quote = |s: String| quote_string(&s, client.settings.mode.no_backslash_escapes);
+    let quote = |s: String| quote_string_in(&s, client.settings.mode);
     match name.as_str() {
         "CURRENT_USER" => Some(quote(format!("{user}@{}", client.user.account().host))),
         "CURRENT_ROLE" if mariadb => {

@@ -4,7 +4,8 @@ use crate::exec::Run;
 use crate::exec::session_state::session_functions;
 use crate::session::{ExecError, Session};
 use errors::SettingError;
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use sql::splice::without_version_delimiters;
 use sql::{Lexed, Op, TokenKind};
@@ -92,7 +93,7 @@ impl ServerSet {
                 self.add_names(charset, collation);
             }
             SetTarget::CharacterSet(charset) => {
-                let charset = charset.as_ref().map(|c| quote_string(c, false));
+                let charset = charset.as_ref().map(|c| quote_string(c));
                 let charset = charset.unwrap_or("DEFAULT".to_string());
                 self.put("CHARACTER SET ", charset.as_bytes());
                 self.system.extend(CHARACTER_SETS.map(str::to_string));
@@ -112,9 +113,9 @@ impl ServerSet {
             self.system.extend(CHARACTER_SETS.map(str::to_string));
             return;
         };
-        let collate = collation.as_ref().map(|c| quote_string(c, false));
+        let collate = collation.as_ref().map(|c| quote_string(c));
         let collate = collate.map_or(String::new(), |c| format!(" COLLATE {c}"));
-        let text = format!("{}{collate}", quote_string(charset, false));
+        let text = format!("{}{collate}", quote_string(charset));
         self.put("NAMES ", text.as_bytes());
         self.names = Some((charset.clone(), collation.clone()));
     }

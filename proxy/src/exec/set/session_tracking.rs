@@ -56,8 +56,8 @@ fn text_of(literal: &str) -> String {
     else {
         return unquote(literal);
     };
-    let pairs = (0..).map_while(|n| u8::from_str_radix(hex.get(2 * n..2 * n + 2)?, 16).ok());
-    String::from_utf8_lossy(&pairs.collect::<Vec<_>>()).into_owned()
+    let digits = hex.split('\'').next().unwrap_or_default();
+    String::from_utf8_lossy(&hex::decode(digits).unwrap_or_default()).into_owned()
 }
 
 /// Builds the OK packet's session state. Reports every assigned variable, even if its value is unchanged.
@@ -126,9 +126,9 @@ async fn shown_values(
 ) -> Result<Vec<(String, String)>, ExecError> {
     let held = session.branches.iter().next().map(|b| b.shard);
     let shard = held.unwrap_or_else(|| any_shard(session, run.catalog));
-    let raw = session.client.settings.mode.no_backslash_escapes;
+    let mode = session.client.settings.mode;
     leased::ask(session, shard, async |c| {
-        c.shown_variables(names, raw).await
+        c.shown_variables(names, mode).await
     })
     .await
 }

@@ -9,16 +9,16 @@ use catalog::user::LoginPolicy;
 use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
 use router::analyze::system_tables::account_tables::{AccountTable, Accounts};
 use router::plan::utility::listing;
-use sql::ident::quote_string;
+use sql::literal::quote_string_in;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.
 pub(crate) fn rewrite_query(session: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
-    let raw = session.client.settings.mode.no_backslash_escapes;
+    let mode = session.client.settings.mode;
     let substitution = |name: &AccountTable| Substitution {
         tokens: name.tokens.clone(),
         name: name.table.name(),
         role: name.role,
-        rows: rows_query(session, run.catalog, name.table, raw),
+        rows: rows_query(session, run.catalog, name.table, mode),
     };
     substitute_tables(names.iter().map(substitution).collect(), run)
 }
@@ -89,7 +89,7 @@ fn grant_table_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Ve
 }
 
 /// Builds a query that returns the rows of an account table.
-fn rows_query(session: &Session, catalog: &Catalog, table: Accounts, raw: bool) -> String {
+fn rows_query(session: &Session, catalog: &Catalog, table: Accounts, mode: sql::LexMode) -> String {
     let lists_privileges = Accounts::OF_INFORMATION_SCHEMA.contains(&table);
     let rows = if lists_privileges {
         privilege_rows(session, catalog, table)
@@ -103,7 +103,7 @@ fn rows_query(session: &Session, catalog: &Catalog, table: Accounts, raw: bool) 
                 if n.starts_with("max_") {
                     v
                 } else {
-                    quote_string(&v, raw)
+                    quote_string_in(&v, mode)
                 },
             )
         })))

@@ -74,11 +74,11 @@ async fn table_query(
         None => sessions(session, &columns, run, warnings).await?,
     };
     let columns = Vec::from_iter(columns.iter().map(|(name, kind)| (name.as_str(), *kind)));
-    let raw = session.client.settings.mode.no_backslash_escapes;
+    let mode = session.client.settings.mode;
     Ok(rows_query(
         &columns,
         &rows,
-        raw,
+        mode,
         session.worker.flavor.get().mariadb,
     ))
 }

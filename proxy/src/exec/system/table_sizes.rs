@@ -34,14 +34,14 @@ pub(crate) async fn totals(
         _ => &[],
     };
     let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));
-    let raw = session.worker.default_mode().0.no_backslash_escapes;
+    let mode = session.worker.default_mode().0;
     let query = SizeQuery {
         schema_table,
         partition,
         columns: &SIZE_COLUMNS.map(|c| c.0),
     };
     let shards: BTreeSet<ShardId> = sharded.iter().flat_map(|t| shards_of(t)).copied().collect();
-    let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, query, raw).await;
+    let sizes = async |conn: &mut ServerConn| conn.sizes_of(&sharded, query, mode).await;
     let results = try_join_all(
         shards
             .iter()

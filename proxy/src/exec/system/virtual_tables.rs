@@ -15,7 +15,7 @@ use errors::PrivilegeError;
 use peers::SessionScope;
 use router::analyze::system_tables::virtual_tables::{VirtualName, VirtualTable};
 use router::plan::utility::listing;
-use sql::ident::quote_string;
+use sql::literal::quote_string_in;
 
 /// Returns the query with each virtual table replaced by its rows, and adds the warnings for the client.
 pub(crate) async fn rewrite_query(
@@ -25,7 +25,7 @@ pub(crate) async fn rewrite_query(
     warnings: &mut Diagnostics,
 ) -> Result<Vec<u8>, ExecError> {
     let visibility = session.client.view_scope(run.catalog)?;
-    let raw = session.client.settings.mode.no_backslash_escapes;
+    let mode = session.client.settings.mode;
     let mariadb = session.worker.flavor.get().mariadb;
     let mut known: Vec<(VirtualTable, String)> = Vec::new();
     let mut substitutions = Vec::new();
@@ -36,7 +36,7 @@ pub(crate) async fn rewrite_query(
                 check_access(&visibility, name.table)?;
                 let rows =
                     rows::of(session, name.table, &visibility, run.catalog, warnings).await?;
-                let query = rows_query(columns::of(name.table), &rows, raw, mariadb);
+                let query = rows_query(columns::of(name.table), &rows, mode, mariadb);
                 known.push((name.table, query.clone()));
                 query
             }
@@ -66,18 +66,18 @@ fn check_access(visibility: &SessionScope, table: VirtualTable) -> Result<(), Pr
 pub(super) fn rows_query(
     columns: &[(&str, ColumnKind)],
     rows: &Rows,
-    raw: bool,
+    mode: sql::LexMode,
     mariadb: bool,
 ) -> String {
     let cell = |cell: &Cell| match cell {
-        Cell::Text(text) => quote_string(text, raw),
+        Cell::Text(text) => quote_string_in(text, mode),
         Cell::Number(n) => n.to_string(),
         // Use the server's temporal type, so that comparisons and date arithmetic work.
         Cell::Timestamp(ms) => {
             let text = stats::UtcTimestamp(*ms).to_string();
             format!(
                 "TIMESTAMP({})",
-                quote_string(&text[..23].replace('T', " "), raw)
+                quote_string_in(&text[..23].replace('T', " "), mode)
             )
         }
         Cell::Null => "NULL".to_string(),

@@ -3,7 +3,6 @@
 use crate::Obstacle;
 use crate::collation::PgCollation;
 use crate::column::{DefaultValue, Kind, PgColumn};
-use crate::names::unhex;
 use sql::cursor::Cursor;
 use sql::ident::quote_name;
 use sql::{Op, TokenKind};
@@ -49,7 +48,8 @@ fn type_name(cursor: &mut Cursor<'_>, collation: &str) -> Option<TypeName> {
                     .bytes(token)
                     .strip_prefix(b"x'")?
                     .strip_suffix(b"'")?;
-                out.members.push(String::from_utf8(unhex(digits)?).ok()?);
+                out.members
+                    .push(String::from_utf8(hex::decode(digits).ok()?).ok()?);
             }
             _ => out.members.push(cursor.string()?),
         }

@@ -1,6 +1,6 @@
 //! JSON value types, and the SQL expressions that reproduce a value of each type.
 
-use crate::literal::hex;
+use crate::literal::hex_bytes;
 
 /// Maximum number of digits that a server parses into a double without rounding twice.
 const EXACT_DIGITS_MAX: usize = 15;
@@ -138,7 +138,7 @@ fn timestamp(time: &str) -> (String, usize) {
 fn opaque(text: &str) -> Option<(String, usize)> {
     let (number, base64) = text.strip_prefix("base64:type")?.split_once(':')?;
     let bytes = from_base64(&base64.replace("\\n", ""))?;
-    let mut value = format!("x'{}'", hex(&bytes));
+    let mut value = hex_bytes(&bytes);
     let column = match number {
         "15" => return Some((value, 0)),
         "16" if (1..=8).contains(&bytes.len()) => {

@@ -2,7 +2,8 @@
 //! in.
 
 use super::{Rule, RuleValue, ShardBy};
-use crate::ident::{ObjectName, quote_name, quote_string};
+use crate::ident::{ObjectName, quote_name};
+use crate::literal::quote_string;
 use std::fmt::{Display, Formatter, Result};
 
 /// Returns a name as rules show it: in backticks only if it has unusual characters.
@@ -31,7 +32,7 @@ fn object(object: &ObjectName) -> String {
 fn value(value: &RuleValue) -> String {
     match value {
         RuleValue::Number(n) => n.clone(),
-        RuleValue::Text(t) => quote_string(t, false),
+        RuleValue::Text(t) => quote_string(t),
         RuleValue::Null => "NULL".to_string(),
         RuleValue::MaxValue => "MAXVALUE".to_string(),
     }

@@ -71,8 +71,7 @@ pub(crate) fn total(size: usize, partition: &str, totals: &TotalSizes) -> String
     let mut out =
         format!("CAST(CASE CONCAT(HEX(TABLE_SCHEMA), '00', HEX(TABLE_NAME), '00', {partition})");
     for (SizedObject { table, partition }, sizes) in totals {
-        let bytes = table.database.bytes().chain([0]).chain(table.table.bytes());
-        let hex: String = bytes.map(|b| format!("{b:02X}")).collect();
+        let hex = hex::encode_upper(format!("{}\0{}", table.database, table.table));
         let _ = write!(out, " WHEN '{hex}00{partition}' THEN {}", sizes[size]);
     }
     format!("{out} ELSE {} END AS UNSIGNED)", SIZE_COLUMNS[size].0)

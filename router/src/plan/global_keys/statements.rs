@@ -4,12 +4,13 @@
 use super::{GlobalKeys, TrackedKey};
 use crate::Refusal;
 use crate::plan::global_keys::owner_hint::OwnerHint;
-use crate::plan::global_keys::value::{KeyTuple, RowValues, hex_literal};
+use crate::plan::global_keys::value::{KeyTuple, RowValues};
 use crate::plan::select::gather::NO_LIMIT;
 use catalog::Table;
 use catalog::global_index::{CONTENTION_COLUMN, OWNER_COLUMN, entry_column};
 use errors::WriteError;
 use sql::ident::quote_name;
+use sql::literal::hex_string;
 
 /// An index entry: a key's value, and the sharding key of its row.
 pub type IndexEntry<'e> = (&'e KeyTuple, &'e OwnerHint);
@@ -176,7 +177,7 @@ impl GlobalKeys {
     ) -> String {
         let row = |(value, owner): &IndexEntry<'_>| {
             let literals = Vec::from_iter(self.literals(key, value)).join(", ");
-            format!("({literals}, {})", hex_literal("_binary", owner.stored()))
+            format!("({literals}, {})", hex_string("binary", owner.stored()))
         };
         format!(
             "INSERT INTO {} ({}, {}) VALUES {}",

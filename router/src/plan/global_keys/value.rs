@@ -5,7 +5,7 @@ use catalog::definition::Column;
 use catalog::global_index::ValueClass;
 use catalog::{KeyType, TextRule};
 use sql::ident::quote_name;
-use sql::literal::hex;
+use sql::literal::{hex_string, hex_utf8};
 
 /// A value as a server stores it: the bytes of a binary string, otherwise its text in UTF-8 and UTC.
 pub type StoredValue = Vec<u8>;
@@ -79,8 +79,8 @@ impl KeyPart {
     pub(super) fn literal(&self, value: &[u8]) -> String {
         match self.class {
             ValueClass::Number => String::from_utf8_lossy(value).into_owned(),
-            ValueClass::Bytes => hex_literal("_binary", value),
-            ValueClass::Text | ValueClass::Timestamp => hex_literal("_utf8mb4", value),
+            ValueClass::Bytes => hex_string("binary", value),
+            ValueClass::Text | ValueClass::Timestamp => hex_utf8(value),
         }
     }
 
@@ -128,8 +128,4 @@ fn literal_type(column: &Column) -> Option<KeyType> {
         "enum" => text(u32::MAX),
         _ => return None,
     })
-}
-
-pub(super) fn hex_literal(charset: &str, bytes: &[u8]) -> String {
-    format!("{charset} X'{}'", hex(bytes))
 }

@@ -1,7 +1,8 @@
 //! Builds queries that make a shard list data supplied by the proxy, so that the client's filter is evaluated
 //! with the server's semantics. A `condition` is either empty or starts with ` AND`.
 
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string_in;
 
 /// Builds a single-row SELECT from (column name, expression) pairs.
 pub fn row(columns: impl IntoIterator<Item = (impl AsRef<str>, impl AsRef<str>)>) -> String {
@@ -18,13 +19,13 @@ pub fn filtered(rows: &[String], condition: &str) -> String {
 }
 
 /// Builds a SHOW DATABASES restricted to information_schema and the `visible` databases; with `None`, to all
-/// databases except `mysql`. `raw` means NO_BACKSLASH_ESCAPES.
-pub fn databases(visible: Option<Vec<&str>>, raw: bool, condition: &str) -> String {
+/// databases except `mysql`.
+pub fn databases(visible: Option<Vec<&str>>, mode: sql::LexMode, condition: &str) -> String {
     let shown = match visible {
         None => "<> 'mysql'".to_string(),
         Some(visible) => {
             let all = ["information_schema"].into_iter().chain(visible);
-            let list = Vec::from_iter(all.map(|d| quote_string(d, raw)));
+            let list = Vec::from_iter(all.map(|d| quote_string_in(d, mode)));
             format!("IN ({})", list.join(", "))
         }
     };

@@ -7,7 +7,8 @@ use crate::failure::{Outcome, unsupported};
 use catalog::{SameName, TableName};
 use postgres_sql::PgTable;
 use postgres_sql::ddl::{self, Index, PgAlteration};
-use postgres_sql::names::{hex, literal, quote, quote_table, stored, unhex};
+use postgres_sql::names::{literal, quote, quote_table, stored};
+use sql::literal::hex_utf8;
 
 impl Session {
     pub(super) async fn index_names(&mut self, table: &TableName) -> Outcome<Vec<String>> {
@@ -171,8 +172,8 @@ impl Session {
             }
             let charset = collation.name.split('_').next().unwrap_or_default();
             let characters = format!(
-                "CONVERT(_utf8mb4 x'{}' USING {charset})",
-                hex(collation.repertoire().as_bytes())
+                "CONVERT({} USING {charset})",
+                hex_utf8(collation.repertoire().as_bytes())
             );
             let sql = format!(
                 "SELECT HEX(WEIGHT_STRING({characters} COLLATE {}))",
@@ -188,7 +189,7 @@ impl Session {
                 .iter()
                 .flatten()
                 .next()
-                .and_then(|digits| unhex(digits.as_bytes()));
+                .and_then(|digits| hex::decode(digits.as_bytes()).ok());
             let functions = weights.and_then(|weights| collation.functions(&weights));
             let functions = functions.ok_or_else(|| {
                 unsupported(format!("the collation {} of this server", collation.name))

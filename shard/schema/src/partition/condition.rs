@@ -5,6 +5,7 @@ use catalog::group::PartitionKeys;
 use catalog::key::decimal_text;
 use catalog::{KeyColumn, KeyType, KeyValue, RangeBound, ShardId};
 use sql::ident::quote_name;
+use sql::literal::{hex_bytes, hex_utf8};
 use std::collections::BTreeMap;
 
 /// Returns, for each shard, the condition for the rows with any of its keys.
@@ -32,7 +33,8 @@ fn any(conditions: Vec<String>) -> String {
 fn condition(columns: &[KeyColumn], keys: &PartitionKeys) -> String {
     let equals = |key: &Vec<KeyValue>| {
         let each = columns.iter().zip(key);
-        let each = each.map(|(c, v)| format!("{} <=> {}", quote_name(&c.name), literal(c, v)));
+        let each =
+            each.map(|(c, v)| format!("{} <=> {}", quote_name(&c.name), key_literal(&c.kind, v)));
         Vec::from_iter(each).join(" AND ")
     };
     match keys {
@@ -52,7 +54,7 @@ fn below(columns: &[KeyColumn], bound: &[RangeBound]) -> String {
         return if bound.is_empty() { "FALSE" } else { "TRUE" }.to_string();
     };
     let name = quote_name(&column.name);
-    let value = literal(column, value);
+    let value = key_literal(&column.kind, value);
     let rest = below(columns, rest);
     format!("({name} IS NULL OR {name} < {value} OR {name} = {value} AND {rest})")
 }
@@ -62,15 +64,14 @@ fn at_least(columns: &[KeyColumn], bound: &[RangeBound]) -> String {
         return if bound.is_empty() { "TRUE" } else { "FALSE" }.to_string();
     };
     let name = quote_name(&column.name);
-    let value = literal(column, value);
+    let value = key_literal(&column.kind, value);
     let rest = at_least(columns, rest);
     format!("({name} > {value} OR {name} = {value} AND {rest})")
 }
 
 /// Formats a value so that it means the same in every `sql_mode`, and takes the column's collation.
-fn literal(column: &KeyColumn, value: &KeyValue) -> String {
-    let hex = |bytes: &[u8]| String::from_iter(bytes.iter().map(|b| format!("{b:02x}")));
-    match (&column.kind, value) {
+pub fn key_literal(kind: &KeyType, value: &KeyValue) -> String {
+    match (kind, value) {
         (_, KeyValue::Null) => "NULL".to_string(),
         (KeyType::Decimal { scale, .. }, KeyValue::Number(n)) => decimal_text(*n, *scale),
         (_, KeyValue::Number(n)) => n.to_string(),
@@ -78,9 +79,7 @@ fn literal(column: &KeyColumn, value: &KeyValue) -> String {
             Some(digits) => format!("'{}'", time.text(digits)),
             None => format!("'{}'", time.date_text()),
         },
-        (KeyType::Text { .. } | KeyType::Uuid, KeyValue::Bytes(text)) => {
-            format!("_utf8mb4 x'{}'", hex(text))
-        }
-        (_, KeyValue::Bytes(bytes)) => format!("x'{}'", hex(bytes)),
+        (KeyType::Text { .. } | KeyType::Uuid, KeyValue::Bytes(text)) => hex_utf8(text),
+        (_, KeyValue::Bytes(bytes)) => hex_bytes(bytes),
     }
 }

@@ -4,7 +4,8 @@ use catalog::definition::Column;
 use catalog::temporal::DateTime;
 use catalog::{SameName, Table, TableName};
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_name, quote_names, quote_string};
+use sql::ident::{quote_name, quote_names};
+use sql::literal::quote_string;
 
 /// The most rows that one transaction deletes.
 const CHUNK_ROWS: u64 = 1_000;
@@ -44,7 +45,7 @@ async fn describe(
     (column, from, condition): (&str, &str, &str),
     table: &TableName,
 ) -> Result<Vec<String>, ShardError> {
-    let [database, table] = [&table.database, &table.table].map(|name| quote_string(name, false));
+    let [database, table] = [&table.database, &table.table].map(|name| quote_string(name));
     let sql = format!(
         "SELECT {column} FROM information_schema.{from} \
          WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {table} AND {condition}"

@@ -7,7 +7,7 @@ use crate::foreign_key::without_foreign_keys;
 use crate::temp_table::Definition;
 use catalog::definition::{Column, TableDefinition};
 use sql::lexer::{Op, TokenKind};
-use sql::literal::unescape;
+use sql::literal::{hex_bytes, unescape};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed};
 use std::ops::Range;
@@ -124,8 +124,7 @@ fn without_introducers(create: &str, flavor: Flavor) -> Option<String> {
             }
             TokenKind::Str if !literal.is_ascii() => {
                 let bytes = unescape(literal.as_bytes(), LexMode::default())?;
-                let digits: String = bytes.iter().map(|b| format!("{b:02X}")).collect();
-                format!("x'{digits}'")
+                hex_bytes(bytes)
             }
             TokenKind::Hex => literal.to_string(),
             _ => continue,
@@ -304,7 +303,7 @@ mod tests {
     fn introducers_are_removed_for_mariadb() {
         let check = "CHECK (`_a` IN (_utf8mb4'é', _latin1'a', _latin1'é', _latin1 x'E9'))";
         let translated = without_introducers(check, Flavor::from_version("8.4.0")).unwrap();
-        let wanted = "CHECK (`_a` IN ('é', _latin1'a', CONVERT(x'C3A9' USING latin1), \
+        let wanted = "CHECK (`_a` IN ('é', _latin1'a', CONVERT(x'c3a9' USING latin1), \
             CONVERT(x'E9' USING latin1)))";
         assert_eq!(translated, wanted);
     }

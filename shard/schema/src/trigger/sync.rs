@@ -4,7 +4,8 @@ use catalog::TableName;
 use catalog::definition::{Trigger, TriggerAnalysis};
 use shard::account::Definer;
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_name, quote_string};
+use sql::ident::quote_name;
+use sql::literal::quote_string;
 
 /// Makes a table's triggers on one server match `wanted`, in firing order. `note` is added to each statement
 /// as a comment, so that binlog readers can recognize it. The connection's sql_mode and collation are
@@ -42,8 +43,8 @@ pub async fn sync_triggers(
     for (t, analysis) in new {
         let settings = format!(
             "SET SESSION sql_mode = {}, collation_connection = {}",
-            quote_string(&analysis.sql_mode, false),
-            quote_string(&analysis.collation, false)
+            quote_string(&analysis.sql_mode),
+            quote_string(&analysis.collation)
         );
         conn.run(&settings).await?;
         let definer = definer_of(analysis).map_or("CURRENT_USER".to_string(), |d| d.to_string());
@@ -68,8 +69,8 @@ pub async fn names(conn: &mut ServerConn, table: &TableName) -> Result<Vec<Strin
         "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} \
          AND EVENT_OBJECT_TABLE = {} AND TRIGGER_NAME NOT LIKE 'shardwright\\_undo\\_%' \
          ORDER BY TRIGGER_NAME",
-        quote_string(&table.database, false),
-        quote_string(&table.table, false)
+        quote_string(&table.database),
+        quote_string(&table.table)
     );
     let response = conn.run(&sql).await?;
     let rows = response.text_rows().map_err(|e| conn.broken(e))?;

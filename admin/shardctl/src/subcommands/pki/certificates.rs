@@ -115,8 +115,7 @@ fn issue(
 /// The CA's name derives from its key, so that it is unique and can be rebuilt for signing.
 fn ca_params(key: &KeyPair) -> Result<CertificateParams, String> {
     let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, key.der_bytes());
-    let id = digest.as_ref().iter().take(6);
-    let id: String = id.map(|byte| format!("{byte:02x}")).collect();
+    let id = hex::encode(&digest.as_ref()[..6]);
     let mut params = params(&format!("Shardwright CA {id}"), Vec::new(), CA_DAYS)?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
