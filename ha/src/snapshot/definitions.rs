@@ -7,6 +7,7 @@ use catalog::TableName;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use schema::exact_definition;
+use schema::show_create::without_auto_increment_counter;
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ident::{quote_name, quote_qualified};
 use std::collections::HashMap;
@@ -243,12 +244,7 @@ impl DumpedTable {
         reader: &mut InstanceConn,
     ) -> Result<(), SnapshotError> {
         let now = text(&show(reader, "TABLE", &self.rows.name).await?, 1);
-        let is_stable = |word: &&str| !word.starts_with("AUTO_INCREMENT=");
-        if now
-            .split(' ')
-            .filter(is_stable)
-            .eq(self.shown.split(' ').filter(is_stable))
-        {
+        if without_auto_increment_counter(&now) == without_auto_increment_counter(&self.shown) {
             return Ok(());
         }
         Err(changed(&self.rows.name))

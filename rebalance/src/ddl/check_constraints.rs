@@ -9,10 +9,10 @@ use crate::model::moving_table::MovingTable;
 use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::SameName;
-use router::parse::tokens::is_word;
 use shard::ServerConn;
+use sql::Flavor;
 use sql::ident::quote_name;
-use sql::{Flavor, LexMode, Lexed};
+use sql::shown_table::ShownTable;
 use std::ops::Range;
 
 /// ER_CHECK_CONSTRAINT_DUP_NAME.
@@ -21,12 +21,13 @@ const DUPLICATE_NAME: u16 = 3822;
 /// Returns the byte ranges of the quoted CHECK names in a `CREATE TABLE`. Empty on MariaDB, where they cannot
 /// conflict.
 fn name_ranges(create: &str, flavor: Flavor) -> Vec<Range<usize>> {
-    let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok();
-    let tokens = lexed.filter(|_| !flavor.mariadb).map(|l| l.tokens);
-    let is = |token, word: &[u8]| is_word(create.as_bytes(), token, word);
-    let all = tokens.iter().flat_map(|t| t.windows(3));
-    let checks = all.filter(|t| is(t[0], b"CONSTRAINT") && is(t[2], b"CHECK"));
-    checks.map(|t| t[1].range()).collect()
+    let Some(shown) = ShownTable::parse(create, flavor).filter(|_| !flavor.mariadb) else {
+        return Vec::new();
+    };
+    let checks = shown.items.iter().filter(|item| item.is_named_check());
+    checks
+        .map(|check| shown.tokens[check.tokens.start + 1].range())
+        .collect()
 }
 
 /// Returns the part of a generated constraint name after the table name, including the closing quote.

@@ -3,28 +3,27 @@
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use catalog::TableName;
-use router::parse::tokens::is_word;
 use schema::foreign_key::without_foreign_keys;
+use schema::show_create::body_of;
 use shard::ServerConn;
-use sql::ident::quote_name;
-use sql::{Flavor, LexMode, Lexed};
+use sql::Flavor;
+use sql::shown_table::ShownTable;
 
 /// Describes a table feature that a shadow table cannot reproduce, as a phrase that follows the table name.
 pub(crate) fn unsupported_feature(create: &str, flavor: Flavor) -> Option<&'static str> {
-    let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok()?;
-    let has = |word: &[u8]| {
-        let mut tokens = lexed.tokens.iter();
-        tokens.any(|t| is_word(create.as_bytes(), *t, word))
-    };
-    if has(b"VERSIONING") {
+    let shown = ShownTable::parse(create, flavor)?;
+    if shown.is_versioned() {
         return Some(
             "is system-versioned, and its history would be lost: drop the versioning first",
         );
     }
-    if has(b"PERIOD") {
+    if shown.has_period() {
         return Some("has a period, which cannot be copied row by row: drop it first");
     }
-    has(b"nextval").then_some(
+    let uses_sequence = shown
+        .columns()
+        .any(|column| shown.has_word(column, "nextval"));
+    uses_sequence.then_some(
         "has a DEFAULT from a sequence, which exists on only one shard: remove the DEFAULT first",
     )
 }
@@ -44,10 +43,8 @@ pub(crate) async fn shadow_definition(
     table: &MovingTable,
 ) -> Result<String, ReshardError> {
     let create = exact_definition(conn, &table.name).await?;
-    let name = format!("CREATE TABLE {} ", quote_name(&table.name.table));
-    let rest = create.strip_prefix(&name);
-    let rest =
-        rest.ok_or_else(|| ReshardError::new(format!("{} is not a base table", table.name)))?;
+    let rest = body_of(&create, &table.name.table)
+        .ok_or_else(|| ReshardError::new(format!("{} is not a base table", table.name)))?;
     let own = without_foreign_keys(rest).ok_or_else(|| {
         let text = format!("the definition of {} could not be read", table.name);
         ReshardError::new(text)

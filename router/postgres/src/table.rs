@@ -9,7 +9,8 @@ use crate::names::{digest, quote_table};
 use catalog::{SameName, TableName};
 use sql::cursor::Cursor;
 use sql::ident::quote_name;
-use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
+use sql::shown_table::{ShownTable, TableItem, TableItemKind};
+use sql::{Flavor, LexMode};
 
 /// The invisible column that identifies the rows of a temporary table.
 pub const ROW_NUMBER: &str = "shardwright_row";
@@ -72,15 +73,6 @@ pub struct PgTable {
     collation: String,
 }
 
-fn unreadable() -> Obstacle {
-    "a definition that cannot be parsed".into()
-}
-
-fn lex(text: &str) -> Result<Lexed, Obstacle> {
-    let flavor = Flavor::from_version("8.4.0");
-    Lexed::new(text.as_bytes(), LexMode::default(), flavor).map_err(|_| unreadable())
-}
-
 impl PgForeignKey {
     /// Parses `CONSTRAINT name FOREIGN KEY ...`; `database` is that of an unqualified parent.
     pub fn parse(cursor: &mut Cursor<'_>, database: &str) -> Option<Self> {
@@ -133,104 +125,83 @@ impl PgTable {
     /// # Errors
     /// The table has a feature that PostgreSQL cannot provide exactly.
     pub fn parse(name: &TableName, create: &str) -> Result<Self, Obstacle> {
-        let lexed = lex(create)?;
-        let mut c = Cursor::new(create.as_bytes(), &lexed.tokens, LexMode::default());
-        while !c.is_op(Op::LParen) {
-            c.next().ok_or_else(unreadable)?;
+        let shown = ShownTable::parse(create, Flavor::from_version("8.4.0"))
+            .ok_or("a definition that cannot be parsed")?;
+        if let Some(engine) = shown.option("ENGINE")
+            && !engine.eq_ignore_ascii_case("InnoDB")
+        {
+            return Err(Obstacle(format!("the storage engine {engine}")));
         }
-        let mut options = c;
-        options.skip_group().ok_or_else(unreadable)?;
-        let end = options.end_of_last() - 1;
-        let mut table = Self::with_options(name, options, create)?;
-        let mut start = c.position() + 1;
-        let mut depth = 0;
-        for token in c.rest().iter().take_while(|t| t.range().start <= end) {
-            match token.kind {
-                TokenKind::Op(Op::LParen) => depth += 1,
-                TokenKind::Op(Op::RParen) if depth > 1 => depth -= 1,
-                TokenKind::Op(Op::Comma | Op::RParen) if depth == 1 => {
-                    table.add_line(create[start..token.range().start].trim())?;
-                    start = token.range().end;
-                }
-                _ => {}
-            }
+        if shown.is_versioned() {
+            return Err("system versioning".into());
         }
-        table.check()?;
-        Ok(table)
-    }
-
-    fn with_options(
-        name: &TableName,
-        mut cursor: Cursor<'_>,
-        create: &str,
-    ) -> Result<Self, Obstacle> {
-        let mut options = create[cursor.end_of_last()..].to_string();
-        let mut charset = String::new();
-        let mut collation = None;
-        let mut next_id = 0;
-        while let Some(token) = cursor.next() {
-            let word = String::from_utf8_lossy(cursor.bytes(token)).to_ascii_uppercase();
-            let value = cursor.eat_op(Op::Eq).then(|| cursor.next()).flatten();
-            let value = value.map_or(String::new(), |v| {
-                String::from_utf8_lossy(cursor.bytes(v)).into()
-            });
-            match word.as_str() {
-                "ENGINE" if !value.eq_ignore_ascii_case("InnoDB") => {
-                    return Err(Obstacle(format!("the storage engine {value}")));
-                }
-                "PARTITION" => return Err("PARTITION BY".into()),
-                "VERSIONING" => return Err("system versioning".into()),
-                "CHARSET" => charset = value,
-                "COLLATE" => collation = Some(value),
-                "AUTO_INCREMENT" => {
-                    options = options.replacen(&format!(" AUTO_INCREMENT={value}"), "", 1);
-                    next_id = value.parse().unwrap_or(0);
-                }
-                _ => {}
-            }
+        if shown.partitioning.is_some() {
+            return Err("PARTITION BY".into());
         }
-        Ok(Self {
+        let counter = shown.option("AUTO_INCREMENT").unwrap_or_default();
+        let options_start = shown.bytes(shown.item_list.clone()).end;
+        let mut table = Self {
             name: name.clone(),
             columns: Vec::new(),
             keys: Vec::new(),
             foreign_keys: Vec::new(),
             has_checks: false,
-            next_id,
+            next_id: counter.parse().unwrap_or(0),
             lines: Vec::new(),
-            options,
-            collation: collation.unwrap_or_else(|| column_line::default_collation(&charset)),
-        })
+            options: shown.without_counter().split_off(options_start),
+            collation: match shown.option("COLLATE") {
+                Some(collation) => collation.to_string(),
+                None => column_line::default_collation(shown.option("CHARSET").unwrap_or_default()),
+            },
+        };
+        for item in &shown.items {
+            table.add_item(&shown, item)?;
+        }
+        table.check()?;
+        Ok(table)
     }
 
-    fn add_line(&mut self, line: &str) -> Result<(), Obstacle> {
-        let lexed = lex(line)?;
-        let mut c = Cursor::new(line.as_bytes(), &lexed.tokens, LexMode::default());
-        if c.is_word_at(2, "FOREIGN") && c.is_word("CONSTRAINT") {
-            let key = PgForeignKey::parse(&mut c, &self.name.database);
-            self.foreign_keys
-                .push(key.ok_or("this foreign key action")?);
-            return Ok(());
-        }
-        self.lines.push(line.to_string());
-        if c.peek().is_some_and(|t| t.kind == TokenKind::QuotedName) {
-            let (column, has_check) = column_line::parse(c, line, &self.collation)?;
-            self.columns.push(column);
-            self.has_checks |= has_check;
-            return Ok(());
-        }
-        let is_unique = match c.eat_one(&["PRIMARY", "UNIQUE", "CONSTRAINT", "CHECK"]) {
-            Some("CONSTRAINT" | "CHECK") => {
-                self.has_checks = true;
+    fn add_item(&mut self, shown: &ShownTable<'_>, item: &TableItem) -> Result<(), Obstacle> {
+        let text = &shown.text[..item.bytes.end];
+        let line = &text[item.bytes.start..];
+        let tokens = &shown.tokens[item.tokens.clone()];
+        let mut cursor = Cursor::new(text.as_bytes(), tokens, LexMode::default());
+        match item.kind {
+            TableItemKind::ForeignKey => {
+                let key = PgForeignKey::parse(&mut cursor, &self.name.database);
+                self.foreign_keys
+                    .push(key.ok_or("this foreign key action")?);
                 return Ok(());
             }
-            found => found.is_some(),
-        };
-        if !c.eat("KEY") {
-            let kind = line.split(' ').next().unwrap_or_default();
-            return Err(Obstacle(format!("a {kind} index")));
+            TableItemKind::Column => {
+                let (column, has_check) = column_line::parse(cursor, text, &self.collation)?;
+                self.columns.push(column);
+                self.has_checks |= has_check;
+            }
+            TableItemKind::Check => self.has_checks = true,
+            TableItemKind::SpecialKey | TableItemKind::Period => {
+                let kind = cursor.spelling().unwrap_or_default();
+                return Err(Obstacle(format!("a {kind} index")));
+            }
+            TableItemKind::PrimaryKey | TableItemKind::UniqueKey | TableItemKind::Key => {
+                self.add_key(item)?
+            }
         }
-        let name = c.spelling().unwrap_or_else(|| "PRIMARY".to_string());
-        match self.key_parts(&mut c) {
+        self.lines.push(line.to_string());
+        Ok(())
+    }
+
+    fn add_key(&mut self, key: &TableItem) -> Result<(), Obstacle> {
+        let name = key.name.clone();
+        let is_unique = key.is_unique_key();
+        let parts = key.parts.iter().map(|part| {
+            Some(PgKeyPart {
+                column: self.position(part.column.as_deref()?)?,
+                prefix: part.prefix,
+            })
+        });
+        let parts: Option<Vec<PgKeyPart>> = parts.collect();
+        match parts {
             Some(parts) => self.keys.push(Key {
                 name,
                 is_unique,
@@ -242,24 +213,6 @@ impl PgTable {
             None => {}
         }
         Ok(())
-    }
-
-    fn key_parts(&self, cursor: &mut Cursor<'_>) -> Option<Vec<PgKeyPart>> {
-        let mut parts = Vec::new();
-        cursor.eat_op(Op::LParen).then_some(())?;
-        loop {
-            let column = self.position(&cursor.spelling()?)?;
-            let mut prefix = None;
-            if cursor.eat_op(Op::LParen) {
-                prefix = Some(column_line::number(cursor)? as u32);
-                cursor.next();
-            }
-            cursor.eat("DESC");
-            parts.push(PgKeyPart { column, prefix });
-            if !cursor.eat_op(Op::Comma) {
-                return cursor.is_op(Op::RParen).then_some(parts);
-            }
-        }
     }
 
     /// Checks that PostgreSQL can enforce the unique and foreign keys.

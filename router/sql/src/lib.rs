@@ -30,6 +30,7 @@ pub mod resolve_transaction;
 pub mod set;
 pub mod shard_by;
 pub mod show;
+pub mod shown_table;
 pub mod splice;
 pub mod split;
 pub mod statement;

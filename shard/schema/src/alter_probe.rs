@@ -1,13 +1,12 @@
 //! Asks a server what an ALTER TABLE would do, by running it on an empty copy of the table. The copy is
 //! permanent, because servers never alter temporary tables in place.
 
-use crate::{exact_definition, read};
+use crate::{exact_definition, read, show_create};
 use catalog::global_index::INDEX_TABLE_PREFIX;
 use catalog::{Table, TableDefinition, TableName};
 use router::plan::ddl::method::ServerAlgorithm;
 use shard::{ServerConn, ShardError};
 use sql::ddl::AlterClauses;
-use sql::ident::quote_name;
 use wire::reply::ErrPacket;
 
 /// Codes with which a server refuses an ALGORITHM or LOCK.
@@ -123,7 +122,7 @@ async fn describe(
 ) -> Result<ProbeOutcome, ShardError> {
     let found = read::table(conn, copy).await?;
     let create = exact_definition::definition(conn, copy).await?;
-    let create = create.strip_prefix(&format!("CREATE TABLE {} ", quote_name(&copy.table)));
+    let create = show_create::body_of(&create, &copy.table);
     let Some((found, create)) = found.zip(create) else {
         return Err(conn.broken(format!("the definition of {copy} could not be read")));
     };

@@ -5,15 +5,14 @@
 //! the real values and writes them as hexadecimal literals.
 
 use crate::show_create::{is_permanent_table, is_temporary_table};
-use crate::temp_table::Definition;
 use crate::{read, with_backticks};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_name, quote_qualified};
 use sql::literal::{hex_bytes, unescape};
+use sql::shown_table::{ShownTable, TableItem};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
-use std::ops::Range;
 
 /// Name of the temporary table that copies one column of a table, in the same database.
 const PROBE_TABLE: &str = "__shardwright_shown";
@@ -25,16 +24,14 @@ pub fn may_be_inexact(create: &str) -> bool {
     if !create.contains(placeholders) {
         return false;
     }
-    let Ok(lexed) = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default()) else {
+    let Some(shown) = ShownTable::parse(create, Flavor::default()) else {
         return true;
     };
-    let text = create;
-    let tokens = &lexed.tokens[..];
-    let d = Definition { text, tokens };
+    let tokens = &shown.tokens;
     // Comments are stored exactly as they are shown.
-    let is_comment = |at: usize| (at.saturating_sub(2)..at).any(|w| d.is_word(w, "COMMENT"));
+    let is_comment = |at: usize| (at.saturating_sub(2)..at).any(|w| shown.is_word(w, "COMMENT"));
     let mut texts = (0..tokens.len()).filter(|at| tokens[*at].kind == TokenKind::Str);
-    texts.any(|at| !is_comment(at) && d.slice(at..at + 1).contains(placeholders))
+    texts.any(|at| !is_comment(at) && shown.slice(at..at + 1).contains(placeholders))
 }
 
 /// Configures a connection that is used only to read definitions. It waits up to `wait_s` seconds for a
@@ -94,26 +91,22 @@ pub async fn with_exact_literals(
     create: &str,
 ) -> Result<String, ShardError> {
     let unreadable = format!("the definition of {name} could not be read");
-    let lexed = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default());
-    let lexed = lexed.map_err(|_| conn.broken(&unreadable))?;
-    let text = create;
-    let tokens = &lexed.tokens[..];
-    let d = Definition { text, tokens };
-    let (items, _) = d.items().ok_or_else(|| conn.broken(&unreadable))?;
+    let shown =
+        ShownTable::parse(create, Flavor::default()).ok_or_else(|| conn.broken(&unreadable))?;
     let mut splices = Splices::default();
-    for item in items.into_iter().filter(|i| d.is_column(i)) {
-        let column = d.name(item.start);
-        let suspect_literals = suspect_literals(&d, item);
-        let Some(column) = column.filter(|_| !suspect_literals.is_empty()) else {
+    let columns = Vec::from_iter(shown.columns());
+    for column in columns {
+        let suspect_literals = suspect_literals(&shown, column);
+        if suspect_literals.is_empty() {
             continue;
-        };
-        let values = values(conn, name, &column, &suspect_literals).await?;
+        }
+        let values = values(conn, name, &column.name, &suspect_literals).await?;
         if values.len() != suspect_literals.len() {
             return Err(conn.broken(&unreadable));
         }
         for ((at, _), digits) in suspect_literals.iter().zip(values) {
             splices.replace(
-                tokens[*at].range(),
+                shown.tokens[*at].range(),
                 format!("x'{}'", digits.to_ascii_lowercase()),
             );
         }
@@ -123,15 +116,18 @@ pub async fn with_exact_literals(
 
 /// Finds the literals of a column that may be inexact. Returns each token index with the expression that
 /// stores the real value in an INSERT.
-fn suspect_literals(definition: &Definition<'_>, item: Range<usize>) -> Vec<(usize, String)> {
-    let is = |word| definition.is_word(item.start + 1, word);
-    let is_literal =
-        |at: &usize| matches!(definition.tokens[*at].kind, TokenKind::Str | TokenKind::Hex);
-    let has_placeholder = |at: usize| definition.slice(at..at + 1).contains('?');
+fn suspect_literals(shown: &ShownTable<'_>, column: &TableItem) -> Vec<(usize, String)> {
+    let is = |word| shown.is_word(column.details.start, word);
+    let is_literal = |at: &usize| matches!(shown.tokens[*at].kind, TokenKind::Str | TokenKind::Hex);
+    let has_placeholder = |at: usize| shown.slice(at..at + 1).contains('?');
     let mut out = Vec::new();
     if is("ENUM") || is("SET") {
-        let is_inside = |at: &usize| definition.tokens[*at].kind != TokenKind::Op(Op::RParen);
-        let members = item.clone().take_while(is_inside).filter(is_literal);
+        let is_inside = |at: &usize| shown.tokens[*at].kind != TokenKind::Op(Op::RParen);
+        let members = column
+            .details
+            .clone()
+            .take_while(is_inside)
+            .filter(is_literal);
         for (n, at) in members.enumerate().filter(|(_, at)| has_placeholder(*at)) {
             let number = if is("SET") {
                 1u64.checked_shl(n as u32).unwrap_or(0)
@@ -144,9 +140,7 @@ fn suspect_literals(definition: &Definition<'_>, item: Range<usize>) -> Vec<(usi
         // The default of a TEXT column is an expression and is shown as one.
         return out;
     }
-    let default = item
-        .skip(1)
-        .find(|at| definition.is_word(at - 1, "DEFAULT"));
+    let default = shown.find_word(column, "DEFAULT").map(|at| at + 1);
     let default = default.filter(|at| is_literal(at) && (has_placeholder(*at) || !out.is_empty()));
     out.extend(default.map(|at| (at, "DEFAULT".to_string())));
     out

@@ -1,13 +1,13 @@
 //! Decides whether the shards can enforce a foreign key, and what becomes of one that would cross shards.
 
-use crate::temp_table::Definition;
 use catalog::definition::{Action, Column, ForeignKey, UniqueKey};
 use catalog::foreign_key_rule::{Enforcement, ForeignKeyRule};
 use catalog::{Catalog, Placement, SameName, Sharding, Table, TableName};
 use errors::DdlError;
+use sql::Flavor;
 use sql::shard_by::{ForeignKeyMode, ForeignKeyOption};
-use sql::{Flavor, LexMode, Lexed};
-use std::ops::Range;
+use sql::shown_table::{ShownTable, TableItemKind};
+use sql::splice::Splices;
 
 /// Returns true if every parent row is on the same shard as its child row, so that the shard can enforce the
 /// foreign key. Returns false if the parent table is not in the catalog.
@@ -283,31 +283,13 @@ pub(crate) fn cross_shard_message(name: &TableName, target: &impl std::fmt::Disp
 
 /// Removes the foreign keys from SHOW CREATE TABLE output; `None` if it cannot be parsed.
 pub fn without_foreign_keys(create: &str) -> Option<String> {
-    let lexed = Lexed::new(create.as_bytes(), LexMode::default(), Flavor::default());
-    let lexed = lexed.ok()?;
-    let d = Definition {
-        text: create,
-        tokens: &lexed.tokens,
-    };
-    let is_foreign_key = |item: &Range<usize>| {
-        let at = if d.is_word(item.start, "CONSTRAINT") {
-            item.start + 2
-        } else {
-            item.start
-        };
-        d.is_word(at, "FOREIGN")
-    };
-    let mut out = String::new();
-    let mut from = 0;
-    let (items, _) = d.items()?;
-    for item in items.into_iter().filter(is_foreign_key) {
+    let shown = ShownTable::parse(create, Flavor::default())?;
+    let mut splices = Splices::default();
+    for key in shown.items_of(TableItemKind::ForeignKey) {
         // Also remove the preceding comma. There always is one, because a column comes first.
-        let comma = lexed.tokens.get(item.start.checked_sub(1)?)?;
-        out.push_str(create.get(from..comma.start as usize)?);
-        from = lexed.tokens.get(item.end.checked_sub(1)?)?.end as usize;
+        splices.replace(shown.bytes(key.tokens.start - 1..key.tokens.end), "");
     }
-    out.push_str(create.get(from..)?);
-    Some(out)
+    String::from_utf8(splices.apply(create.as_bytes())).ok()
 }
 
 /// Returns true if each sharding key column references the corresponding key column of the parent table.

@@ -3,10 +3,10 @@
 use crate::foreign_key::{index_name, starts_with};
 use catalog::definition::{Action, ForeignKey, UniqueKey};
 use catalog::{Table, TableName};
-use sql::cursor::Cursor;
-use sql::ddl::{ConstraintClauses, DeclaredIndex};
+use sql::Flavor;
+use sql::ddl::DeclaredIndex;
 use sql::ident::quote_name;
-use sql::{Flavor, LexMode, Lexed};
+use sql::shown_table::ShownTable;
 
 fn column_list(columns: &[String]) -> String {
     Vec::from_iter(columns.iter().map(|c| quote_name(c))).join(", ")
@@ -68,18 +68,15 @@ pub fn redeclare(table: &TableName, key: &ForeignKey, stays_enforced: bool) -> V
 
 /// Returns the indexes in SHOW CREATE TABLE output, and the byte offset after its last definition.
 pub fn indexes_of(create: &str) -> Option<(Vec<DeclaredIndex>, usize)> {
-    let text = create.as_bytes();
-    let mode = LexMode::default();
-    let ansi_quotes = create.starts_with("CREATE TABLE \"");
-    let mode = LexMode {
-        ansi_quotes,
-        ..mode
-    };
-    let lexed = Lexed::new(text, mode, Flavor::default()).ok()?;
-    let clauses = ConstraintClauses::of(Cursor::new(text, &lexed.tokens, mode));
-    let close = lexed.tokens.get(clauses.items.last()?.end)?;
-    let end = create.get(..close.start as usize)?.trim_end().len();
-    Some((clauses.indexes, end))
+    let shown = ShownTable::parse(create, Flavor::default())?;
+    let indexes = shown.plain_keys().map(|key| {
+        let whole = key.parts.iter().filter(|part| part.prefix.is_none());
+        DeclaredIndex {
+            columns: whole.filter_map(|part| part.column.clone()).collect(),
+            is_unique: key.is_unique_key(),
+        }
+    });
+    Some((indexes.collect(), shown.items.last()?.bytes.end))
 }
 
 fn with_definitions(create: &str, end: usize, added: impl Iterator<Item = String>) -> String {

@@ -1,33 +1,21 @@
 //! Lists the indexes of a table that a statement can name. The catalog stores only the unique ones.
 
-use crate::temp_table::Definition;
-use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
-use std::ops::Range;
+use sql::Flavor;
+use sql::shown_table::{ShownTable, TableItem};
 
 /// Returns the name and first column of each usable index in SHOW CREATE TABLE output.
 pub fn indexes(create: &str, flavor: Flavor) -> Vec<(String, String)> {
-    let Ok(lexed) = Lexed::new(create.as_bytes(), LexMode::default(), flavor) else {
+    let Some(shown) = ShownTable::parse(create, flavor) else {
         return Vec::new();
     };
-    let text = create;
-    let tokens = &lexed.tokens[..];
-    let d = Definition { text, tokens };
-    let index = |item: &Range<usize>| {
-        let is_off = |at| d.is_word(at, "INVISIBLE") || d.is_word(at, "IGNORED");
-        if !d.is_plain_key(item) || item.clone().any(is_off) {
-            return None;
-        }
-        let opens = |at: &usize| tokens[*at].kind == TokenKind::Op(Op::LParen);
-        let open = item.clone().find(opens)?;
-        let name = if d.is_word(item.start, "PRIMARY") {
-            "PRIMARY".to_string()
-        } else {
-            d.name(open - 1)?
-        };
-        Some((name, d.name(open + 1)?))
-    };
-    let (items, _) = d.items().unwrap_or_default();
-    items.iter().filter_map(index).collect()
+    let is_usable =
+        |key: &&TableItem| !shown.has_word(key, "INVISIBLE") && !shown.has_word(key, "IGNORED");
+    let index = |key: &TableItem| Some((key.name.clone(), key.first_column()?.to_string()));
+    shown
+        .plain_keys()
+        .filter(is_usable)
+        .filter_map(index)
+        .collect()
 }
 
 #[cfg(test)]

@@ -11,8 +11,7 @@ pub fn check_definition(
     name: &TableName,
     body: &str,
 ) -> Result<postgres_sql::PgTable, PostgresError> {
-    let create = format!("CREATE TABLE `t` {}", body.trim_start());
-    postgres_sql::PgTable::parse(name, &create).map_err(|why| PostgresError::NotOnPostgres {
+    postgres_sql::PgTable::parse(name, body).map_err(|why| PostgresError::NotOnPostgres {
         what: why.to_string(),
     })
 }

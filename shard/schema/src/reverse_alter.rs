@@ -1,94 +1,56 @@
 //! Derives the ALTER TABLE that reverts another, from the SHOW CREATE TABLE output before and after it.
 
-use crate::temp_table::Definition;
+use crate::temp_table::INTEGER_TYPES;
+use sql::Flavor;
 use sql::ident::quote_name;
-use sql::{Flavor, LexMode, Lexed};
-use std::ops::Range;
+use sql::shown_table::{ShownTable, TableItem, TableItemKind};
 
 /// Type families within which a conversion either preserves the value or is reported by the server.
-const LOSSLESS_FAMILIES: [&[&str]; 2] = [
-    &["tinyint", "smallint", "mediumint", "int", "bigint"],
-    &["varchar"],
-];
+const LOSSLESS_FAMILIES: [&[&str]; 2] = [INTEGER_TYPES, &["varchar"]];
 
-struct Column {
-    name: String,
-    text: String,
-    /// The attributes that must not change for values to be preserved; `None` if any change may alter them.
-    kind: Option<String>,
+/// Returns the attributes that must not change for a column's values to be preserved; `None` if any change
+/// may alter them.
+fn value_class(shown: &ShownTable<'_>, column: &TableItem) -> Option<String> {
+    let has_type = |family: &&[&str]| shown.is_any_word(column.details.start, family);
+    let family = LOSSLESS_FAMILIES.iter().position(has_type)?;
+    let charset = shown
+        .find_word(column, "CHARACTER")
+        .map(|at| shown.slice(at..at + 3));
+    let has_ids = shown.has_word(column, "AUTO_INCREMENT");
+    (!shown.has_word(column, "GENERATED")).then(|| format!("{family} {charset:?} {has_ids}"))
 }
 
-struct Key {
-    text: String,
-    /// The clause that drops the key, if known.
-    drop: Option<String>,
-}
-
-struct Parts {
-    columns: Vec<Column>,
-    keys: Vec<Key>,
-    /// Table options, without the AUTO_INCREMENT counter.
-    options: String,
-    partitions: Option<String>,
-}
-
-impl Parts {
-    fn of(create: &str, flavor: Flavor) -> Option<Self> {
-        let lexed = Lexed::new(create.as_bytes(), LexMode::default(), flavor).ok()?;
-        let d = Definition {
-            text: create,
-            tokens: &lexed.tokens,
-        };
-        let (items, end) = d.items()?;
-        let (columns, keys): (Vec<_>, Vec<_>) = items.into_iter().partition(|i| d.is_column(i));
-        let last = lexed.tokens.len();
-        let find = |word| (end..last).find(|at| d.is_word(*at, word));
-        let partitions = find("PARTITION");
-        let counter = find("AUTO_INCREMENT").map_or(0..0, |at| at..at + 3);
-        let options = (end..partitions.unwrap_or(last)).filter(|at| !counter.contains(at));
-        Some(Self {
-            columns: columns
-                .into_iter()
-                .map(|i| column(&d, i))
-                .collect::<Option<_>>()?,
-            keys: keys.into_iter().map(|i| key(&d, i)).collect(),
-            options: options.map(|at| d.slice(at..at + 1) + " ").collect(),
-            partitions: partitions.map(|at| d.slice(at..last)),
-        })
-    }
-}
-
-fn column(definition: &Definition<'_>, item: Range<usize>) -> Option<Column> {
-    let find = |word| item.clone().find(|at| definition.is_word(*at, word));
-    let is = |family: &&[&str]| family.iter().any(|t| definition.is_word(item.start + 1, t));
-    let family = LOSSLESS_FAMILIES
-        .iter()
-        .position(is)
-        .filter(|_| find("GENERATED").is_none());
-    let charset = find("CHARACTER").map(|at| definition.slice(at..at + 3));
-    let has_ids = find("AUTO_INCREMENT").is_some();
-    Some(Column {
-        name: definition.name(item.start)?,
-        kind: family.map(|family| format!("{family} {charset:?} {has_ids}")),
-        text: definition.slice(item),
-    })
-}
-
-fn key(definition: &Definition<'_>, item: Range<usize>) -> Key {
-    let at = item.start;
-    let named = |verb, at| Some(format!("DROP {verb} {}", quote_name(&definition.name(at)?)));
-    let drop = match () {
-        () if definition.is_word(at, "PRIMARY") => Some("DROP PRIMARY KEY".to_string()),
-        () if definition.is_word(at, "KEY") => named("KEY", at + 1),
-        () if definition.is_word(at + 1, "KEY") => named("KEY", at + 2),
-        () if definition.is_word(at + 2, "FOREIGN") => named("FOREIGN KEY", at + 1),
-        () if definition.is_word(at + 2, "CHECK") => named("CONSTRAINT", at + 1),
-        () => None,
+/// Returns the clause that drops an item, if one is known.
+fn drop_clause(item: &TableItem) -> Option<String> {
+    let what = match item.kind {
+        TableItemKind::PrimaryKey => return Some("DROP PRIMARY KEY".to_string()),
+        TableItemKind::Column => "COLUMN",
+        TableItemKind::UniqueKey | TableItemKind::Key | TableItemKind::SpecialKey => "KEY",
+        TableItemKind::ForeignKey => "FOREIGN KEY",
+        TableItemKind::Check => "CONSTRAINT",
+        TableItemKind::Period => return None,
     };
-    Key {
-        text: definition.slice(item),
-        drop,
-    }
+    (!item.name.is_empty()).then(|| format!("DROP {what} {}", quote_name(&item.name)))
+}
+
+/// Returns the indexes and constraints of `shown` that `other` lacks.
+fn extra_keys<'s>(shown: &'s ShownTable<'_>, other: &ShownTable<'_>) -> Vec<&'s TableItem> {
+    let known = Vec::from_iter(other.items.iter().map(|item| text(other, item)));
+    let keys = shown.items.iter().filter(|item| !item.is_column());
+    keys.filter(|key| !known.contains(&text(shown, key)))
+        .collect()
+}
+
+fn text(shown: &ShownTable<'_>, item: &TableItem) -> String {
+    shown.slice(item.tokens.clone())
+}
+
+/// Returns the table options, without the AUTO_INCREMENT counter.
+fn options(shown: &ShownTable<'_>) -> Vec<String> {
+    let all = shown.options.iter();
+    all.filter(|option| option.name != "AUTO_INCREMENT")
+        .map(|option| shown.slice(option.tokens.clone()))
+        .collect()
 }
 
 /// Returns the ALTER TABLE clauses that turn `after` back into `before`; empty if they are equal.
@@ -96,39 +58,39 @@ fn key(definition: &Definition<'_>, item: Range<usize>) -> Key {
 /// Returns `None` if data may have been lost (a column was dropped, or changed to a type that rounds) or no
 /// clause is known. Columns with the same name in both definitions must be the same column.
 pub fn reverse(before: &str, after: &str, flavor: Flavor) -> Option<String> {
-    let before = Parts::of(before, flavor)?;
-    let after = Parts::of(after, flavor)?;
-    let lacks = |parts: &Parts, key: &Key| parts.keys.iter().all(|k| k.text != key.text);
+    let before = ShownTable::parse(before, flavor)?;
+    let after = ShownTable::parse(after, flavor)?;
     let mut clauses = Vec::new();
-    for key in after.keys.iter().filter(|k| lacks(&before, k)) {
-        clauses.push(key.drop.clone()?);
+    for key in extra_keys(&after, &before) {
+        clauses.push(drop_clause(key)?);
     }
-    let mut old = before.columns.iter().peekable();
-    for new in &after.columns {
+    let mut old = before.columns().peekable();
+    for new in after.columns() {
         match old.next_if(|old| old.name == new.name) {
-            None => clauses.push(format!("DROP COLUMN {}", quote_name(&new.name))),
-            Some(old) if old.text == new.text => {}
-            Some(old) if old.kind.is_some() && old.kind == new.kind => {
-                clauses.push(format!("MODIFY {}", old.text))
+            None => clauses.push(drop_clause(new)?),
+            Some(old) if text(&before, old) == text(&after, new) => {}
+            Some(old) if value_class(&before, old)? == value_class(&after, new)? => {
+                clauses.push(format!("MODIFY {}", text(&before, old)))
             }
             Some(_) => return None,
         }
     }
     // A remaining column was dropped or reordered.
-    if old.next().is_some() || before.options != after.options {
+    if old.next().is_some() || options(&before) != options(&after) {
         return None;
     }
-    let dropped = before.keys.iter().filter(|k| lacks(&after, k));
-    clauses.extend(dropped.map(|key| format!("ADD {}", key.text)));
-    let clauses = clauses.join(", ");
-    if before.partitions == after.partitions {
-        Some(clauses)
-    } else {
-        before
-            .partitions
-            .is_none()
-            .then(|| format!("{clauses} REMOVE PARTITIONING"))
+    for key in extra_keys(&before, &after) {
+        clauses.push(format!("ADD {}", text(&before, key)));
     }
+    let clauses = clauses.join(", ");
+    let partitioning = |shown: &ShownTable<'_>| Some(shown.slice(shown.partitioning.clone()?));
+    if partitioning(&before) == partitioning(&after) {
+        return Some(clauses);
+    }
+    before
+        .partitioning
+        .is_none()
+        .then(|| format!("{clauses} REMOVE PARTITIONING"))
 }
 
 #[cfg(test)]

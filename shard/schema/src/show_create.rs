@@ -1,10 +1,10 @@
 //! Inspects and edits SHOW CREATE TABLE output in which names are in backticks.
 
 use crate::foreign_key::without_foreign_keys;
+use sql::Flavor;
 use sql::ident::quote_name;
-
-/// The table option that precedes the AUTO_INCREMENT counter.
-const COUNTER_OPTION: &str = " AUTO_INCREMENT=";
+use sql::shown_table::ShownTable;
+use sql::splice::Splices;
 
 /// Returns false for a temporary table, a view or a sequence.
 pub fn is_permanent_table(create: &str) -> bool {
@@ -18,51 +18,49 @@ pub fn is_temporary_table(create: &str) -> bool {
 
 /// Returns the part after the table name: columns, keys and options.
 pub fn table_body(create: &str) -> &str {
-    create.find('(').map_or("", |at| &create[at..])
+    ShownTable::parse(create, Flavor::default()).map_or("", |shown| {
+        &create[shown.bytes(shown.item_list.clone()).start..]
+    })
+}
+
+/// Like [`table_body`]; `None` unless `create` defines a permanent table named `table`.
+pub fn body_of<'a>(create: &'a str, table: &str) -> Option<&'a str> {
+    create.strip_prefix(&format!("CREATE TABLE {} ", quote_name(table)))
 }
 
 /// Returns the part of the table body that CREATE TABLE ... LIKE copies; `None` unless `create` defines a
 /// permanent table named `table`.
 pub fn like(create: &str, table: &str, mariadb: bool) -> Option<String> {
-    let head = format!("CREATE TABLE {} ", quote_name(table));
-    let rest = without_foreign_keys(create.strip_prefix(&head)?)?;
-    Some(without_auto_increment_counter(&if mariadb {
-        rest
-    } else {
-        without_check_names(&rest)
-    }))
+    let body = without_auto_increment_counter(&without_foreign_keys(body_of(create, table)?)?);
+    if mariadb {
+        return Some(body);
+    }
+    // MySQL requires the names of CHECK constraints to be unique in a database, and generates new ones.
+    let shown = ShownTable::parse(&body, Flavor::default())?;
+    let mut splices = Splices::default();
+    for check in shown.items.iter().filter(|item| item.is_named_check()) {
+        splices.replace(
+            shown.bytes(check.tokens.start..check.details.start),
+            "CHECK",
+        );
+    }
+    String::from_utf8(splices.apply(body.as_bytes())).ok()
 }
 
-/// Removes the names of CHECK constraints, each of which is on its own line. MySQL requires them to be unique
-/// in a database, and generates new ones for LIKE.
-fn without_check_names(create: &str) -> String {
-    let of_line = |line: &str| {
-        let named = line.strip_prefix("  CONSTRAINT `");
-        match named.and_then(|rest| rest.split_once("` CHECK (")) {
-            Some((_, check)) => format!("  CHECK ({check}"),
-            None => line.to_string(),
-        }
-    };
-    create.split_inclusive('\n').map(of_line).collect()
-}
-
-/// Removes the AUTO_INCREMENT counter, which changes with the data. Table options follow the closing
-/// parenthesis at the start of a line.
+/// Removes the AUTO_INCREMENT counter, which changes with the data.
 pub fn without_auto_increment_counter(create: &str) -> String {
-    let options = create.rfind("\n)").unwrap_or(0);
-    let Some(at) = create[options..]
-        .find(COUNTER_OPTION)
-        .map(|at| at + options)
-    else {
-        return create.to_string();
-    };
-    let rest = create[at + COUNTER_OPTION.len()..].trim_start_matches(|c: char| c.is_ascii_digit());
-    format!("{}{rest}", &create[..at])
+    ShownTable::parse(create, Flavor::default())
+        .map_or_else(|| create.to_string(), |shown| shown.without_counter())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::without_auto_increment_counter;
+    use super::*;
+
+    #[test]
+    fn a_parenthesis_in_the_name_does_not_start_the_body() {
+        assert_eq!(table_body("CREATE TABLE `t(1)` (`a` int)"), "(`a` int)");
+    }
 
     #[test]
     fn only_the_auto_increment_counter_is_removed() {

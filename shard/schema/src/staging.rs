@@ -1,12 +1,11 @@
 //! Defines the temporary table for the target of a staged write. It has the checks and computed values that
 //! the server applies when it stores a row in the real table.
 
-use crate::temp_table::Definition;
-use crate::temp_table::UnsupportedDefinition;
+use crate::temp_table::{UnsupportedDefinition, check_column, checked_options};
 use router::plan::dml::staged_write::{ROW_COLUMN, StagingDefinition};
+use sql::Flavor;
 use sql::ident::quote_name;
-use sql::{Flavor, LexMode, Lexed};
-use std::ops::Range;
+use sql::shown_table::{ShownTable, TableItem, TableItemKind};
 
 /// The kind of write that is staged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,49 +26,42 @@ pub fn staging_table(
     table: &str,
     change: StagingMode,
 ) -> Result<StagingDefinition, UnsupportedDefinition> {
-    let mode = LexMode::default();
-    let lexed = Lexed::new(create.as_bytes(), mode, flavor);
-    let lexed = lexed.map_err(|e| e.to_string())?;
-    let tokens = &lexed.tokens[..];
-    let d = Definition {
-        text: create,
-        tokens,
-    };
-    let (items, end) = d.items().ok_or("its definition could not be read")?;
+    let shown = ShownTable::parse(create, flavor).ok_or("its definition could not be read")?;
+    let engine = shown.option("ENGINE").unwrap_or_default();
     let mut out = StagingDefinition {
         create: String::new(),
         columns: Vec::new(),
         primary: Vec::new(),
         unique: Vec::new(),
         auto_increment: None,
-        is_transactional: (end..tokens.len()).any(|at| d.is_word(at, "INNODB")),
+        is_transactional: engine.eq_ignore_ascii_case("InnoDB"),
     };
     let mut parts = Vec::new();
-    let mut names = Vec::new();
-    for item in items.iter().filter(|i| d.is_column(i)) {
-        let name = d.name(item.start).ok_or("a column has no name")?;
-        parts.push(column(&d, item, &name, change, &mut out)?);
-        names.push(name);
+    for column in shown.columns() {
+        check_column(&shown, column)?;
+        if shown.has_word(column, "AUTO_INCREMENT") {
+            out.auto_increment = Some(column.name.clone());
+            parts.push(without_auto_increment(&shown, column, change));
+        } else {
+            parts.push(shown.slice(column.tokens.clone()));
+        }
+        if !shown.has_word(column, "GENERATED") {
+            out.columns.push(column.name.clone());
+        }
     }
-    for item in items.iter().filter(|i| !d.is_column(i)) {
-        let is_primary = d.is_word(item.start, "PRIMARY");
-        if d.is_word(item.start, "PERIOD") {
-            return Err("it has a period".into());
-        }
-        if is_primary || d.is_word(item.start, "UNIQUE") {
-            let words = item.clone().skip(if is_primary { 2 } else { 3 });
-            let of_key = words
-                .filter_map(|t| d.name(t))
-                .filter(|n| names.contains(n));
-            let of_key: Vec<String> = of_key.collect();
-            if is_primary {
-                out.primary = of_key.clone();
+    for item in &shown.items {
+        if item.is_unique_key() {
+            // These include the columns in indexed expressions.
+            let mut names = shown.names(item.details.clone());
+            names.retain(|name| shown.columns().any(|column| column.name == *name));
+            if item.is_primary_key() {
+                out.primary = names.clone();
             }
-            out.unique.extend(of_key);
+            out.unique.extend(names);
         }
-        let is_check = item.clone().any(|t| d.is_word(t, "CHECK"));
-        if is_check || d.is_plain_key(item) && change != StagingMode::Insert {
-            parts.push(d.slice(item.clone()));
+        if item.kind == TableItemKind::Check || item.is_plain_key() && change != StagingMode::Insert
+        {
+            parts.push(shown.slice(item.tokens.clone()));
         }
     }
     let row = quote_name(ROW_COLUMN);
@@ -86,55 +78,32 @@ pub fn staging_table(
         quote_name(database),
         quote_name(table),
         parts.join(", "),
-        d.options(end)?
+        checked_options(&shown)?
     );
     Ok(out)
 }
 
-/// Returns a column definition without AUTO_INCREMENT, and records the column in `out`.
-fn column(
-    definition: &Definition<'_>,
-    item: &Range<usize>,
-    name: &str,
+/// Returns the definition of the AUTO_INCREMENT column as an ordinary column.
+fn without_auto_increment(
+    shown: &ShownTable<'_>,
+    column: &TableItem,
     change: StagingMode,
-    out: &mut StagingDefinition,
-) -> Result<String, String> {
-    let is = |at: usize, word| at < item.end && definition.is_word(at, word);
+) -> String {
     let mut text = String::new();
-    let mut from = item.start;
-    let mut is_computed = false;
-    let auto = item.clone().any(|t| is(t, "AUTO_INCREMENT"));
-    for at in item.clone() {
-        if is(at, "GENERATED") && is(at + 3, "ROW") {
-            return Err("it is system-versioned".to_string());
-        }
-        if (is(at, "SET") || is(at, "CHARSET")) && definition.is_lossy(at + 1) {
-            return Err(
-                "a column's character set does not always round-trip through utf8mb4".to_string(),
-            );
-        }
-        is_computed |= is(at, "GENERATED") && is(at + 1, "ALWAYS");
-        let drops = is(at, "AUTO_INCREMENT")
-            || auto && change == StagingMode::Insert && (is(at, "NOT") || is(at, "NULL"));
-        if drops {
-            text.push_str(&definition.slice(from..at));
+    let mut from = column.tokens.start;
+    for at in column.details.clone() {
+        let replacement = match change {
+            StagingMode::Insert if shown.is_any_word(at, &["AUTO_INCREMENT", "NOT", "NULL"]) => " ",
             // DEFAULT yields 0 for an AUTO_INCREMENT column, and an invisible column needs a default.
-            text.push_str(if change == StagingMode::Insert {
-                " "
-            } else {
-                " DEFAULT 0 "
-            });
-            from = at + 1;
-        }
+            StagingMode::Update if shown.is_word(at, "AUTO_INCREMENT") => " DEFAULT 0 ",
+            _ => continue,
+        };
+        text.push_str(&shown.slice(from..at));
+        text.push_str(replacement);
+        from = at + 1;
     }
-    text.push_str(&definition.slice(from..item.end));
-    if auto {
-        out.auto_increment = Some(name.to_string());
-    }
-    if !is_computed {
-        out.columns.push(name.to_string());
-    }
-    Ok(text.trim_end().to_string())
+    text.push_str(&shown.slice(from..column.tokens.end));
+    text.trim_end().to_string()
 }
 
 #[cfg(test)]

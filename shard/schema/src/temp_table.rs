@@ -6,10 +6,9 @@ mod view;
 pub use view::{ViewColumns, temp_table_for_view};
 
 use catalog::SameName;
-use sql::cursor::Cursor;
-use sql::ident::{quote_name, quote_qualified, spelling_of};
-use sql::splice::excerpt;
-use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind, TokenRange};
+use sql::ident::{is_one_of, quote_name, quote_qualified};
+use sql::shown_table::{ShownTable, TableItem};
+use sql::{Flavor, Op, TokenKind};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
@@ -17,6 +16,8 @@ use std::ops::Range;
 pub const LOSSY_CHARSETS: [&str; 9] = [
     "big5", "gbk", "gb2312", "gb18030", "sjis", "cp932", "ujis", "eucjpms", "euckr",
 ];
+
+pub(crate) const INTEGER_TYPES: &[&str] = &["tinyint", "smallint", "mediumint", "int", "bigint"];
 
 /// The definition of a temporary table for a gather.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,344 +73,200 @@ pub fn temp_table_for_table(
     keeps: impl Fn(&str) -> bool,
     shows: impl Fn(&str) -> bool,
 ) -> Result<TempTableDefinition, UnsupportedDefinition> {
-    let mode = LexMode::default();
-    let lexed = Lexed::new(create.as_bytes(), mode, flavor).map_err(|e| e.to_string())?;
-    let tokens = &lexed.tokens[..];
-    let d = Definition {
-        text: create,
-        tokens,
-    };
-    let (mut items, end) = d.items().ok_or("its definition could not be read")?;
-    items.retain(|i| {
-        let is_secondary = d.is_plain_key(i) && !d.is_word(i.start, "PRIMARY");
-        !is_secondary || i.clone().filter_map(|t| d.name(t)).any(|n| shows(&n))
+    let shown = ShownTable::parse(create, flavor).ok_or("its definition could not be read")?;
+    // Other kinds of keys find nothing that a table scan would not.
+    let mut keys = Vec::from_iter(shown.plain_keys());
+    keys.retain(|key| {
+        key.is_primary_key()
+            || shown
+                .names(key.tokens.clone())
+                .iter()
+                .any(|name| shows(name))
     });
-    let retained = d.retained_columns(&items, keeps);
-    let mut columns = Vec::new();
-    // Each column definition as it is, and without AUTO_INCREMENT.
-    let mut parts = Vec::new();
-    let mut without_auto_increment = Vec::new();
-    for item in items.iter().filter(|i| d.is_column(i)) {
-        let name = d.name(item.start).ok_or("a column has no name")?;
-        if retained.contains(&name) {
-            parts.push(d.column(item)?);
-            without_auto_increment.push(d.without_auto_increment(item)?);
-            columns.push(name);
-        }
+    let columns = retained_columns(&shown, &keys, keeps);
+    for column in &columns {
+        check_column(&shown, column)?;
     }
-    let mut keys = Vec::new();
-    for item in items.iter().filter(|i| !d.is_column(i)) {
-        keys.extend(d.key(item, &columns)?);
-    }
-    for (n, column) in columns.iter().enumerate() {
-        // AUTO_INCREMENT is visible to clients, but is only allowed on the first column of a key.
-        let first = format!("({}", quote_name(column));
-        if !keys.iter().any(|key| key.contains(&first)) {
-            parts[n] = without_auto_increment[n].clone();
-        }
-    }
-    let name = quote_qualified(database, table);
-    let options = d.options(end)?;
-    let create = |parts: &[String], engine: &str| {
-        format!(
-            "CREATE TEMPORARY TABLE {name} ({}) ENGINE={engine}{options}",
-            parts.join(", ")
-        )
-    };
-    let keyless = integer_key(&keys, &parts).map(|order| {
-        let mut parts = parts.clone();
-        order
+    let names = Vec::from_iter(columns.iter().map(|column| column.name.clone()));
+    let is_retained = |name: &String| names.contains(name);
+    keys.retain(|key| {
+        key.parts
             .iter()
-            .for_each(|n| parts[*n] = without_auto_increment[*n].clone());
-        let create = create(&parts, "MyISAM");
-        KeylessVariant { create, order }
+            .all(|part| part.column.as_ref().is_some_and(is_retained))
     });
-    parts.extend(keys);
-    let create = create(&parts, "InnoDB");
+    let name = quote_qualified(database, table);
+    let options = checked_options(&shown)?;
+    let create = |keys: &[&TableItem], engine: &str| {
+        let columns = columns
+            .iter()
+            .map(|column| column_text(&shown, column, keys));
+        let keys = keys.iter().map(|key| shown.slice(key.tokens.clone()));
+        let items = Vec::from_iter(columns.chain(keys)).join(", ");
+        format!("CREATE TEMPORARY TABLE {name} ({items}) ENGINE={engine}{options}")
+    };
     Ok(TempTableDefinition {
-        create,
-        columns,
-        keyless,
+        create: create(&keys, "InnoDB"),
+        columns: names,
+        keyless: integer_key(&shown, &keys, &columns).map(|order| KeylessVariant {
+            create: create(&[], "MyISAM"),
+            order,
+        }),
     })
 }
 
 /// Returns the indexes in `columns` of the key columns, if the only key is an ascending integer primary key.
-fn integer_key(keys: &[String], columns: &[String]) -> Option<Vec<usize>> {
+fn integer_key(
+    shown: &ShownTable<'_>,
+    keys: &[&TableItem],
+    columns: &[&TableItem],
+) -> Option<Vec<usize>> {
     let [key] = keys else { return None };
-    let names = key.strip_prefix("PRIMARY KEY (")?.strip_suffix(')')?;
-    let position = |name: &str| {
-        let types = [" tinyint", " smallint", " mediumint", " int", " bigint"];
-        let is_integer = |rest: &str| types.iter().any(|t| rest.starts_with(t));
-        columns
-            .iter()
-            .position(|c| c.strip_prefix(name).is_some_and(is_integer))
-    };
-    names.split(',').map(position).collect()
+    let has_options = shown.group_end(key.details.start) < key.details.end;
+    if !key.is_primary_key() || has_options {
+        return None;
+    }
+    let positions = key.parts.iter().map(|part| {
+        let name = part.column.as_ref()?;
+        let position = columns.iter().position(|column| column.name == *name)?;
+        let is_integer = shown.is_any_word(columns[position].details.start, INTEGER_TYPES);
+        (is_integer && !part.is_descending).then_some(position)
+    });
+    positions.collect()
 }
 
-/// Tokenized SHOW CREATE TABLE output.
-pub(crate) struct Definition<'a> {
-    pub text: &'a str,
-    pub tokens: &'a [Token],
+/// Returns the columns to retain: the used ones, those that their defaults reference, and those that share a
+/// key with them, so that column flags are unchanged. The primary key is always retained, so that rows have
+/// their usual order.
+fn retained_columns<'s>(
+    shown: &'s ShownTable<'_>,
+    keys: &[&TableItem],
+    keeps: impl Fn(&str) -> bool,
+) -> Vec<&'s TableItem> {
+    let columns = Vec::from_iter(shown.columns().map(|column| column.name.clone()));
+    let mut retained = BTreeSet::from_iter(columns.iter().filter(|name| keeps(name)).cloned());
+    let mut key_columns = Vec::new();
+    for key in keys {
+        let mut names = shown.names(key.tokens.clone());
+        names.retain(|name| columns.contains(name));
+        if key.is_primary_key() {
+            retained.extend(names);
+        } else {
+            key_columns.push(names);
+        }
+    }
+    // A table needs a visible column, and the row count matters even if no column is used.
+    let mut visible = Vec::from_iter(shown.columns());
+    visible.retain(|column| !shown.has_word(column, "INVISIBLE"));
+    if !visible.iter().any(|column| retained.contains(&column.name)) {
+        retained.extend(visible.first().map(|column| column.name.clone()));
+    }
+    loop {
+        let before = retained.len();
+        for names in &key_columns {
+            if names.iter().any(|name| retained.contains(name)) {
+                retained.extend(names.iter().cloned());
+            }
+        }
+        let mut found = Vec::from_iter(shown.columns());
+        found.retain(|column| retained.contains(&column.name));
+        for column in &found {
+            retained.extend(referenced_by_default(shown, column, &columns));
+        }
+        if retained.len() == before {
+            return found;
+        }
+    }
 }
 
-impl Definition<'_> {
-    fn is_op(&self, at: usize, op: Op) -> bool {
-        self.tokens.get(at).map(|t| t.kind) == Some(TokenKind::Op(op))
-    }
+/// Returns those of `columns` that the default expression of `column` may reference.
+fn referenced_by_default(
+    shown: &ShownTable<'_>,
+    column: &TableItem,
+    columns: &[String],
+) -> Vec<String> {
+    let end = column.tokens.end;
+    let default = shown.find_word(column, "DEFAULT").unwrap_or(end)..end;
+    let names = shown.names(default.filter(|at| shown.tokens[*at].kind == TokenKind::QuotedName));
+    let is_named = |other: &&String| names.iter().any(|name| name.is_name(other));
+    columns.iter().filter(is_named).cloned().collect()
+}
 
-    pub(crate) fn is_word(&self, at: usize, word: &str) -> bool {
-        let t = self.tokens.get(at);
-        t.is_some_and(|t| t.kind == TokenKind::Word && self.raw(*t).eq_ignore_ascii_case(word))
+/// Returns a column's definition for a table with these keys.
+fn column_text(shown: &ShownTable<'_>, column: &TableItem, keys: &[&TableItem]) -> String {
+    // AUTO_INCREMENT is visible to clients, but is only allowed on the first column of a key.
+    let starts_key = keys
+        .iter()
+        .any(|key| key.first_column() == Some(column.name.as_str()));
+    match shown.find_word(column, "AUTO_INCREMENT") {
+        // An invisible column needs a default instead.
+        Some(at) if !starts_key => format!(
+            "{} DEFAULT 0 {}",
+            without_expressions(shown, column.tokens.start..at),
+            without_expressions(shown, at + 1..column.tokens.end)
+        ),
+        _ => without_expressions(shown, column.tokens.clone()),
     }
+}
 
-    fn raw(&self, t: Token) -> &str {
-        self.text.get(t.range()).unwrap_or_default()
-    }
-
-    pub(crate) fn name(&self, at: usize) -> Option<String> {
-        spelling_of(self.text.as_bytes(), *self.tokens.get(at)?)
-    }
-
-    /// Returns the source text of a token range, including the contents of versioned comments.
-    pub(crate) fn slice(&self, tokens: Range<usize>) -> String {
-        let range = TokenRange::new(tokens.start as u32, tokens.end.max(tokens.start) as u32);
-        let text = excerpt(self.text.as_bytes(), self.tokens, range);
-        String::from_utf8_lossy(&text).into_owned()
-    }
-
-    /// Returns the token ranges of the comma-separated items in the outer parentheses, and the index of the
-    /// token that follows them.
-    pub(crate) fn items(&self) -> Option<(Vec<Range<usize>>, usize)> {
-        let open = (0..self.tokens.len()).find(|i| self.is_op(*i, Op::LParen))?;
-        let mut depth = 0usize;
-        let mut start = open + 1;
-        let mut out = Vec::new();
-        for i in open + 1..self.tokens.len() {
-            match self.tokens[i].kind {
-                TokenKind::Op(Op::LParen) => depth += 1,
-                TokenKind::Op(Op::RParen) if depth == 0 => {
-                    out.push(start..i);
-                    return Some((out, i + 1));
-                }
-                TokenKind::Op(Op::RParen) => depth -= 1,
-                TokenKind::Op(Op::Comma) if depth == 0 => {
-                    out.push(start..i);
-                    start = i + 1;
-                }
-                _ => {}
-            }
+/// Removes a column's generating expression and checks: generated columns are loaded like the others.
+fn without_expressions(shown: &ShownTable<'_>, tokens: Range<usize>) -> String {
+    let mut cuts = Vec::new();
+    let mut at = tokens.start;
+    while at < tokens.end {
+        let start = at;
+        if shown.is_word(at, "GENERATED") && shown.is_word(at + 1, "ALWAYS") {
+            at += 2;
         }
-        None
-    }
-
-    /// A column definition starts with a quoted name, a key with a keyword.
-    pub(crate) fn is_column(&self, item: &Range<usize>) -> bool {
-        let first = self.tokens.get(item.start);
-        first.is_some_and(|t| t.kind != TokenKind::Word)
-    }
-
-    /// Returns the columns to retain: the used ones, those that their defaults reference, and those that
-    /// share a key with them, so that column flags are unchanged. The primary key is always retained, so that
-    /// rows have their usual order.
-    fn retained_columns(
-        &self,
-        items: &[Range<usize>],
-        keeps: impl Fn(&str) -> bool,
-    ) -> BTreeSet<String> {
-        let columns = items.iter().filter(|i| self.is_column(i));
-        let columns: Vec<String> = columns.filter_map(|i| self.name(i.start)).collect();
-        let mut retained: BTreeSet<String> = columns.iter().filter(|c| keeps(c)).cloned().collect();
-        let keys = items.iter().filter(|i| self.is_plain_key(i));
-        let keys: Vec<(bool, Vec<String>)> = keys
-            .map(|i| {
-                let names = i.clone().filter_map(|t| self.name(t));
-                let names = names.filter(|n| columns.contains(n)).collect();
-                (self.is_word(i.start, "PRIMARY"), names)
-            })
-            .collect();
-        // A table needs a visible column, and the row count matters even if no column is used.
-        let is_visible =
-            |i: &&Range<usize>| !(i.start + 1..i.end).any(|t| self.is_word(t, "INVISIBLE"));
-        let visible = items
-            .iter()
-            .filter(|i| self.is_column(i))
-            .filter(is_visible);
-        let visible: Vec<String> = visible.filter_map(|i| self.name(i.start)).collect();
-        let primary = keys.iter().filter(|k| k.0).flat_map(|k| &k.1);
-        if !retained.iter().chain(primary).any(|c| visible.contains(c)) {
-            retained.extend(visible.into_iter().next());
+        // This check is what tells clients that a string column is JSON.
+        let is_check = shown.is_word(at, "CHECK") && !shown.is_word(at + 2, "json_valid");
+        let is_removed = is_check || shown.is_word(at, "AS");
+        at += 1;
+        if is_removed && shown.is_op(at, Op::LParen) {
+            at = shown.group_end(at);
+            at += usize::from(shown.is_any_word(at, &["VIRTUAL", "STORED", "PERSISTENT"]));
+            cuts.push((start..at, String::new()));
         }
-        loop {
-            let before = retained.len();
-            for (primary, names) in &keys {
-                if *primary || names.iter().any(|n| retained.contains(n)) {
-                    retained.extend(names.iter().cloned());
-                }
-            }
-            for item in items.iter().filter(|i| self.is_column(i)) {
-                if self
-                    .name(item.start)
-                    .is_some_and(|name| retained.contains(&name))
-                {
-                    retained.extend(self.referenced_by_default(item, &columns));
-                }
-            }
-            if retained.len() == before {
-                break;
-            }
+    }
+    shown.splice(tokens, &cuts)
+}
+
+/// Checks that a column's values can be copied to a temporary table.
+pub(crate) fn check_column(
+    shown: &ShownTable<'_>,
+    column: &TableItem,
+) -> Result<(), UnsupportedDefinition> {
+    for at in column.details.clone() {
+        if shown.is_word(at, "GENERATED") && shown.is_word(at + 3, "ROW") {
+            return Err("it is system-versioned".into());
         }
-        retained
-    }
-
-    /// Returns the columns that the default expression of `item` may reference.
-    fn referenced_by_default(&self, item: &Range<usize>, columns: &[String]) -> Vec<String> {
-        let default_tokens = item.clone().skip_while(|t| !self.is_word(*t, "DEFAULT"));
-        let quoted = default_tokens.filter(|t| self.tokens[*t].kind == TokenKind::QuotedName);
-        let names: Vec<String> = quoted.filter_map(|t| self.name(t)).collect();
-        let is_named = |c: &&String| names.iter().any(|n| n.is_name(c));
-        columns.iter().filter(is_named).cloned().collect()
-    }
-
-    pub(crate) fn is_plain_key(&self, item: &Range<usize>) -> bool {
-        let plain = ["PRIMARY", "UNIQUE", "KEY"];
-        plain.iter().any(|w| self.is_word(item.start, w))
-    }
-
-    /// Returns a column definition as an ordinary column: generated columns are loaded like the others.
-    fn column(&self, item: &Range<usize>) -> Result<String, String> {
-        let mut out = String::new();
-        let mut at = item.start;
-        let mut put = |text: &str| {
-            if !(out.is_empty() || text.is_empty()) {
-                out.push(' ');
-            }
-            out.push_str(text);
-        };
-        let mut from = at;
-        while at < item.end {
-            let generated = self.is_word(at, "GENERATED") && self.is_word(at + 1, "ALWAYS");
-            let short = self.is_word(at, "AS") && self.is_op(at + 1, Op::LParen);
-            let check = self.is_word(at, "CHECK") && self.is_op(at + 1, Op::LParen);
-            // This check is what tells clients that a string column is JSON.
-            let check = check && !self.is_word(at + 2, "json_valid");
-            if generated && self.is_word(at + 3, "ROW") {
-                return Err("it is system-versioned".to_string());
-            }
-            if self.is_word(at, "SET") && self.is_lossy(at + 1)
-                || self.is_word(at, "CHARSET") && self.is_lossy(at + 1)
-            {
-                return Err(format!(
-                    "a column has the character set {}, which does not always round-trip through utf8mb4",
-                    self.raw(self.tokens[at + 1])
-                ));
-            }
-            if !(generated || short || check) {
-                at += 1;
-                continue;
-            }
-            put(&self.slice(from..at));
-            at += if generated { 3 } else { 1 };
-            at = self
-                .group_end(at)
-                .ok_or("a generated column could not be read")?;
-            while ["VIRTUAL", "STORED", "PERSISTENT"]
-                .iter()
-                .any(|w| self.is_word(at, w))
-            {
-                at += 1;
-            }
-            from = at;
+        if shown.is_any_word(at, &["SET", "CHARSET"]) && shown.is_any_word(at + 1, &LOSSY_CHARSETS)
+        {
+            return Err(UnsupportedDefinition(format!(
+                "a column has the character set {}, which does not always round-trip through utf8mb4",
+                shown.slice(at + 1..at + 2)
+            )));
         }
-        put(&self.slice(from..item.end));
-        Ok(out)
     }
+    Ok(())
+}
 
-    /// Like `column`, but with a default instead of AUTO_INCREMENT; an invisible column needs one or the
-    /// other.
-    fn without_auto_increment(&self, item: &Range<usize>) -> Result<String, String> {
-        let Some(at) = item.clone().find(|t| self.is_word(*t, "AUTO_INCREMENT")) else {
-            return self.column(item);
-        };
-        let before = self.column(&(item.start..at))?;
-        Ok(format!(
-            "{before} DEFAULT 0 {}",
-            self.column(&(at + 1..item.end))?
-        ))
+/// Checks that a temporary table can replace the table. Returns the options for its default character set and
+/// collation, which apply to columns without their own.
+pub(crate) fn checked_options(shown: &ShownTable<'_>) -> Result<String, UnsupportedDefinition> {
+    if shown.has_period() {
+        return Err("it has a period".into());
     }
-
-    pub(crate) fn is_lossy(&self, at: usize) -> bool {
-        let at = if self.is_op(at, Op::Eq) { at + 1 } else { at };
-        LOSSY_CHARSETS.iter().any(|c| self.is_word(at, c))
+    if is_one_of(shown.option("CHARSET").unwrap_or_default(), &LOSSY_CHARSETS) {
+        return Err("its character set does not always round-trip through utf8mb4".into());
     }
-
-    fn group_end(&self, open: usize) -> Option<usize> {
-        let mut c = Cursor::new(self.text.as_bytes(), self.tokens, LexMode::default());
-        c.index = open;
-        c.skip_group()?;
-        Some(c.index)
+    if shown.is_versioned() {
+        return Err("it is system-versioned".into());
     }
-
-    /// Returns the definition of an ordinary key whose columns are all retained. Other kinds of keys find
-    /// nothing that a table scan would not.
-    fn key(&self, item: &Range<usize>, columns: &[String]) -> Result<Option<String>, String> {
-        if self.is_word(item.start, "PERIOD") {
-            return Err("it has a period".to_string());
-        }
-        if !self.is_plain_key(item) {
-            return Ok(None);
-        }
-        let open = item.clone().find(|i| self.is_op(*i, Op::LParen));
-        let Some(open) = open else { return Ok(None) };
-        let mut depth = 0usize;
-        for i in open..item.end {
-            match self.tokens[i].kind {
-                TokenKind::Op(Op::LParen) => depth += 1,
-                TokenKind::Op(Op::RParen) => {
-                    depth -= 1;
-                    if depth == 0 {
-                        break;
-                    }
-                }
-                // A functional key part (MySQL 8) is not a plain column name.
-                _ if depth > 1 && self.tokens[i].kind != TokenKind::Int => return Ok(None),
-                _ if depth == 1 => {
-                    let direction = self.is_word(i, "ASC") || self.is_word(i, "DESC");
-                    let known = self.name(i).is_some_and(|n| columns.contains(&n));
-                    let comma = self.is_op(i, Op::Comma);
-                    if !(direction || known || comma) {
-                        return Ok(None);
-                    }
-                }
-                _ => {}
-            }
-        }
-        Ok(Some(self.slice(item.clone())))
-    }
-
-    /// Returns the table's default character set and collation, which apply to columns without their own.
-    pub(crate) fn options(&self, from: usize) -> Result<String, String> {
-        let mut out = String::new();
-        for i in from..self.tokens.len() {
-            if self.is_word(i, "VERSIONING") {
-                return Err("it is system-versioned".to_string());
-            }
-            if self.is_word(i, "PARTITION") {
-                break;
-            }
-            if self.is_word(i, "CHARSET") && self.is_lossy(i + 1) {
-                return Err(
-                    "its character set does not always round-trip through utf8mb4".to_string(),
-                );
-            }
-            for option in ["CHARSET", "COLLATE"] {
-                if self.is_word(i, option) && self.is_op(i + 1, Op::Eq) {
-                    out += &format!(" {option}={}", self.slice(i + 2..i + 3));
-                }
-            }
-        }
-        Ok(out)
-    }
+    let option = |name: &str| Some(format!(" {name}={}", shown.option(name)?));
+    Ok(["CHARSET", "COLLATE"]
+        .into_iter()
+        .filter_map(option)
+        .collect())
 }
 
 #[cfg(test)]

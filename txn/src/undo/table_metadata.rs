@@ -8,7 +8,9 @@ use catalog::TableName;
 use catalog::definition::Action;
 use schema::child_keys;
 use shard::{ServerConn, ShardError};
+use sql::Flavor;
 use sql::literal::quote_string;
+use sql::shown_table::ShownTable;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads a table's definition from the server and derives its undo table. Returns `None` if the table does
@@ -86,9 +88,11 @@ async fn table_options(
             .await?;
         // Read bytes: defaults of binary columns are shown unescaped.
         let (_, rows) = result.rows().map_err(|e| conn.broken(e))?;
-        let shown = rows.iter().filter_map(|row| row.get(1)?.as_deref());
-        let mut lines = shown.flat_map(|text| text.split(|b| *b == b'\n'));
-        metadata.has_period = lines.any(|line| line.starts_with(b"  PERIOD FOR "));
+        let create = rows.iter().find_map(|row| row.get(1)?.as_deref());
+        let create = String::from_utf8_lossy(create.unwrap_or_default());
+        metadata.has_period = ShownTable::parse(&create, Flavor::default())
+            .ok_or_else(|| conn.broken(format!("the definition of {table} could not be read")))?
+            .has_period();
     } else if kind == "SEQUENCE" {
         metadata.engine = kind;
     }

@@ -7,15 +7,13 @@ use crate::session::ExecError;
 use catalog::{ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
+use schema::show_create::without_auto_increment_counter;
 use sql::ddl::AlterAction;
 
 /// The checksum of a SHOW CREATE TABLE result, ignoring the AUTO_INCREMENT counter.
 fn checksum(definition: &str) -> u32 {
     let mut sum = crc32fast::Hasher::new();
-    for word in definition
-        .split(' ')
-        .filter(|w| !w.starts_with("AUTO_INCREMENT="))
-    {
+    for word in without_auto_increment_counter(definition).split(' ') {
         sum.update(word.as_bytes());
     }
     sum.finalize()

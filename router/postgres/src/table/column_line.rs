@@ -16,7 +16,7 @@ pub(super) fn default_collation(charset: &str) -> String {
     }
 }
 
-pub(super) fn number(c: &mut Cursor<'_>) -> Option<u64> {
+fn number(c: &mut Cursor<'_>) -> Option<u64> {
     let token = c.peek().filter(|t| t.kind == TokenKind::Int)?;
     c.next();
     std::str::from_utf8(c.bytes(token)).ok()?.parse().ok()
@@ -184,9 +184,10 @@ fn default_value(cursor: &mut Cursor<'_>, kind: &Kind) -> DefaultValue {
 }
 
 /// Parses a column. Also returns true if it has a CHECK constraint that can fail for other columns' values.
+/// `text` is the table's definition up to the end of the column.
 pub(super) fn parse(
     mut cursor: Cursor<'_>,
-    line: &str,
+    text: &str,
     collation: &str,
 ) -> Result<(PgColumn, bool), Obstacle> {
     let name = cursor
@@ -206,7 +207,7 @@ pub(super) fn parse(
         is_auto_increment: false,
         is_touched_on_update: false,
         is_invisible: false,
-        definition: line[start..].to_string(),
+        definition: text[start..].to_string(),
     };
     let mut has_check = false;
     while let Some(token) = cursor.peek() {
@@ -218,9 +219,9 @@ pub(super) fn parse(
         } else if cursor.is_word("GENERATED") || cursor.is_word("AS") {
             return Err(Obstacle(format!("the generated column {name}")));
         } else if cursor.is_word("CHECK") {
-            let check = &line[token.range().start..];
+            let check = &text[token.range().start..];
             let quoted = quote_name(&name);
-            column.definition = line[start..token.range().start].to_string();
+            column.definition = text[start..token.range().start].to_string();
             let is_unsigned = matches!(column.kind, Kind::Integer { min: 0, .. });
             if check == format!("CHECK (json_valid({quoted}))") {
                 column.needs_server = true;
@@ -236,7 +237,7 @@ pub(super) fn parse(
             cursor.next();
         }
     }
-    if line[start..].contains("nextval(") && column.default == DefaultValue::Unknown {
+    if text[start..].contains("nextval(") && column.default == DefaultValue::Unknown {
         return Err(refuse("the default from a sequence"));
     }
     if column.is_auto_increment && !matches!(column.kind, Kind::Integer { .. }) {

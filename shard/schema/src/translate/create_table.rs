@@ -4,13 +4,12 @@
 use super::CollationMap;
 use crate::collation_weights::charset_of;
 use crate::foreign_key::without_foreign_keys;
-use crate::temp_table::Definition;
 use catalog::definition::{Column, TableDefinition};
 use sql::lexer::{Op, TokenKind};
 use sql::literal::{hex_bytes, unescape};
+use sql::shown_table::{ShownTable, TableItem};
 use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed};
-use std::ops::Range;
 
 /// A translated column, key or check constraint.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,24 +59,18 @@ impl TranslatedTable {
         } else {
             without_foreign_keys(create)?
         };
-        let lexed = Lexed::new(text.as_bytes(), LexMode::default(), from).ok()?;
-        let tokens = &lexed.tokens;
-        let rewriter = Rewriter(Definition { text, tokens });
-        let (ranges, options_start) = rewriter.0.items()?;
+        let rewriter = Rewriter(ShownTable::parse(text, from)?);
         let mut items = Vec::new();
-        for range in ranges {
-            let name = rewriter
-                .0
-                .name(range.start)
-                .filter(|_| rewriter.0.is_column(&range));
+        for item in &rewriter.0.items {
             // A column that is not yet in the catalog is detected when the definitions are compared.
-            let Some(column) = name.and_then(|n| table.column(&n)) else {
-                items.push(rewriter.key_or_check(range, to));
-                continue;
-            };
-            items.push(rewriter.column(range, column, chosen.of(&column.collation), to));
+            items.push(
+                match table.column(&item.name).filter(|_| item.is_column()) {
+                    Some(column) => rewriter.column(item, column, chosen.of(&column.collation), to),
+                    None => rewriter.key_or_check(item, to),
+                },
+            );
         }
-        let rest = rewriter.options(options_start..tokens.len());
+        let rest = rewriter.options();
         let options = format!("DEFAULT {} {rest}", collated(chosen.of(default)));
         Some(TranslatedTable { items, options })
     }
@@ -141,7 +134,7 @@ fn collated(collation: &str) -> String {
     format!("CHARACTER SET {charset} COLLATE {collation}")
 }
 
-struct Rewriter<'a>(Definition<'a>);
+struct Rewriter<'a>(ShownTable<'a>);
 
 impl Rewriter<'_> {
     fn is(&self, at: usize, kind: TokenKind) -> bool {
@@ -150,47 +143,25 @@ impl Rewriter<'_> {
 
     /// Returns the index after a token and any parentheses that it opens or that directly follow it.
     fn end_of(&self, at: usize) -> usize {
-        let tokens = self.0.tokens;
-        let opens = TokenKind::Op(Op::LParen);
-        let is_call = self.is(at + 1, opens) && tokens[at].end == tokens[at + 1].start;
-        let mut depth = 0;
-        for (i, token) in tokens.iter().enumerate().skip(at + usize::from(is_call)) {
-            depth += i32::from(token.kind == opens);
-            depth -= i32::from(token.kind == TokenKind::Op(Op::RParen));
-            if depth <= 0 {
-                return i + 1;
-            }
-        }
-        tokens.len()
-    }
-
-    /// Returns the text of `range` with each of the sorted `cuts` replaced by its string.
-    fn splice(&self, range: Range<usize>, cuts: &[(Range<usize>, String)]) -> String {
-        let mut out = Vec::new();
-        let mut from = range.start;
-        for (cut, replacement) in cuts {
-            out.extend([self.0.slice(from..cut.start), replacement.clone()]);
-            from = cut.end;
-        }
-        out.push(self.0.slice(from..range.end));
-        out.retain(|piece| !piece.is_empty());
-        out.join(" ")
+        let tokens = &self.0.tokens;
+        let is_call = self.0.is_op(at + 1, Op::LParen) && tokens[at].end == tokens[at + 1].start;
+        self.0.group_end(at + usize::from(is_call))
     }
 
     fn column(
         &self,
-        range: Range<usize>,
+        item: &TableItem,
         column: &Column,
         collation: &str,
         to: Flavor,
     ) -> TranslatedItem {
-        let mut at = self.end_of(range.start + 1);
+        let mut at = self.end_of(item.details.start);
         let mut cuts = Vec::new();
         let mut counter = None;
         if !collation.is_empty() {
             cuts.push((at..at, collated(collation)));
         }
-        while at < range.end {
+        while at < item.tokens.end {
             let is = |word| self.0.is_word(at, word);
             let mut end = self.end_of(at);
             if is("CHARACTER") || is("COLLATE") {
@@ -204,12 +175,12 @@ impl Rewriter<'_> {
             }
             at = end;
         }
-        let text = self.splice(range.clone(), &cuts);
+        let text = self.0.splice(item.tokens.clone(), &cuts);
         cuts.extend(counter.map(|word| (word, String::new())));
         cuts.sort_by_key(|(cut, _)| (cut.start, cut.end));
         TranslatedItem {
             text,
-            standalone: self.splice(range, &cuts),
+            standalone: self.0.splice(item.tokens.clone(), &cuts),
             level: match column.generated {
                 Some(_) => DependencyLevel::GeneratedColumn,
                 None => DependencyLevel::Column,
@@ -227,10 +198,9 @@ impl Rewriter<'_> {
             || self.is(at, TokenKind::QuotedName)
     }
 
-    fn key_or_check(&self, mut range: Range<usize>, to: Flavor) -> TranslatedItem {
-        let is_check =
-            self.0.is_word(range.start, "CONSTRAINT") && self.0.is_word(range.start + 2, "CHECK");
-        if is_check && !to.mariadb {
+    fn key_or_check(&self, item: &TableItem, to: Flavor) -> TranslatedItem {
+        let mut range = item.tokens.clone();
+        if item.is_named_check() && !to.mariadb {
             // Constraint names are unique per database in MySQL but per table in MariaDB; let MySQL generate
             // one.
             range.start += 2;
@@ -244,20 +214,16 @@ impl Rewriter<'_> {
     }
 
     /// Returns the table options without the character set, the collation and `ENCRYPTION='N'`.
-    fn options(&self, range: Range<usize>) -> String {
+    fn options(&self) -> String {
+        let shown = &self.0;
         let mut cuts = Vec::new();
-        for at in range
-            .clone()
-            .filter(|at| self.0.slice(at + 1..at + 2) == "=")
-        {
-            let is = |word| self.0.is_word(at, word);
-            let is_plain = is("ENCRYPTION") && self.0.slice(at + 2..at + 3) == "'N'";
-            if is("CHARSET") || is("COLLATE") || is_plain {
-                let start = at - usize::from(self.0.is_word(at - 1, "DEFAULT"));
-                cuts.push((start..at + 3, String::new()));
+        for option in &shown.options {
+            let is_plain = option.name == "ENCRYPTION" && option.value == "'N'";
+            if option.name == "CHARSET" || option.name == "COLLATE" || is_plain {
+                cuts.push((option.tokens.clone(), String::new()));
             }
         }
-        self.splice(range, &cuts)
+        shown.splice(shown.item_list.end..shown.tokens.len(), &cuts)
     }
 }
 
