@@ -1,7 +1,7 @@
 //! What backups and restores share about PostgreSQL shards.
 
 use crate::error::{BackupError, refused};
-use catalog::{Catalog, Shard};
+use catalog::{Capability, Catalog, Shard};
 use ha::InstanceLogin;
 use postgres_shard::dump::PostgresDatabase;
 
@@ -10,7 +10,7 @@ pub fn check_archivable(catalog: &Catalog) -> Result<(), BackupError> {
     match catalog
         .shards
         .values()
-        .find(|shard| !shard.engine().has_binlog())
+        .find(|shard| !shard.has(Capability::Binlog))
     {
         None => Ok(()),
         Some(shard) => refused(format!(

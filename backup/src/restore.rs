@@ -18,7 +18,7 @@ use crate::progress::TransferProgress;
 use crate::repository::{ManifestList, Repository};
 use crate::timeline::{PointChoice, PointPlan, ShardChain, Timeline};
 use catalog::backup::BackupMethod;
-use catalog::{ShardId, State};
+use catalog::{Capability, ShardId, State};
 use chrono::{DateTime, NaiveDateTime};
 use futures_util::future::try_join_all;
 use ha::InstanceLogin;
@@ -237,7 +237,7 @@ impl ClusterRestore {
             .zip(
                 plan.shards
                     .iter()
-                    .filter(|(id, _)| state.catalog.is_native(**id))
+                    .filter(|(id, _)| state.catalog.shard_has(**id, Capability::Binlog))
                     .map(|(_, chain)| chain),
             )
             .map(async |(target, chain)| {

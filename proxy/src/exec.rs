@@ -20,7 +20,7 @@ use crate::epoch_tracker::EpochGuard;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
-use catalog::{Catalog, ShardId};
+use catalog::{Capability, Catalog, ShardId};
 use router::bind::args::ParamRef;
 use router::bind::insert::split::Param;
 use router::parse::statement_flags::StoredCalls;
@@ -233,7 +233,7 @@ pub(crate) fn any_shard(session: &Session, catalog: &Catalog) -> ShardId {
         catalog
             .shards
             .get(&b.shard)
-            .is_some_and(|shard| shard.engine().is_native())
+            .is_some_and(|shard| shard.has(Capability::NativeSql))
     });
     let pinned = used.clone().find(|b| !b.pins.is_empty());
     let open = || used.find(|b| b.open);

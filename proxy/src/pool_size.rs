@@ -2,6 +2,7 @@
 
 use crate::config::PoolConfig;
 use crate::process_state::Shared;
+use catalog::Capability;
 use shard::{InstanceHealth, PoolLimits};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -71,7 +72,8 @@ impl Shared {
             .dialect_shard()
             .is_some_and(|dialect| dialect.id == catalog.describing_shard(shard))
         {
-            max_connections /= 1 + catalog.shards.len() - catalog.native_shards().len();
+            max_connections /=
+                1 + catalog.shards.len() - catalog.shards_with(Capability::NativeSql).len();
         }
         max_connections = server.engine.map_or(max_connections, |own| {
             own.max_connections.min(max_connections)

@@ -5,6 +5,7 @@ pub mod accounts;
 pub mod cache;
 pub mod ddl;
 pub mod dml;
+pub mod engine_limits;
 pub mod global_keys;
 pub mod locking;
 pub(crate) mod query_plan;

@@ -29,7 +29,7 @@ use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
-use catalog::{GrantLevel, Grants, PrivilegeSet};
+use catalog::{Capability, GrantLevel, Grants, PrivilegeSet};
 use name::PREFIX;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -85,30 +85,23 @@ impl ManagementConn {
             .collect())
     }
 
-    /// Returns false on a PostgreSQL shard: the accounts of the dialect shard check its clients' privileges.
-    pub fn has_grants(&self) -> bool {
-        self.conn.engine.is_native()
-    }
-
     /// Lists the accounts of all proxies on the server.
     pub async fn list(&mut self) -> Result<Vec<AccountName>, ShardError> {
         let sql = format!(
             "SELECT User FROM mysql.user WHERE Host = '%' AND User LIKE '{}%'",
             PREFIX.replace('_', "\\_")
         );
-        let names = if self.has_grants() {
-            self.column(&sql).await?
-        } else {
-            self.conn
-                .engine_values(EngineCommand::Accounts, NO_ARGUMENTS)
-                .await?
-        };
-        Ok(names.iter().filter_map(|n| AccountName::read(n)).collect())
+        let rows = self
+            .conn
+            .system_rows(&sql, EngineCommand::Accounts, NO_ARGUMENTS)
+            .await?;
+        let names = rows.iter().flatten().map(|name| name.trim_end_matches(' '));
+        Ok(names.filter_map(AccountName::read).collect())
     }
 
     /// Creates an account without database privileges, or resets its password if it exists.
     pub async fn create(&mut self, name: AccountName, password: &str) -> Result<(), ShardError> {
-        if !self.has_grants() {
+        if !self.conn.has(Capability::Grants) {
             let arguments = [&name.to_string(), password];
             return self
                 .conn
@@ -218,7 +211,7 @@ impl ManagementConn {
         level: &GrantLevel,
         privileges: PrivilegeSet,
     ) -> Result<(), ShardError> {
-        if !self.has_grants() {
+        if !self.conn.has(Capability::Grants) {
             return Ok(());
         }
         self.grant_to(&account(name), level, privileges).await
@@ -226,7 +219,7 @@ impl ManagementConn {
 
     /// Grants every proxy account its all-database privileges on a new database.
     pub async fn grant_all(&mut self, database: &str) -> Result<(), ShardError> {
-        if !self.has_grants() {
+        if !self.conn.has(Capability::Grants) {
             return Ok(());
         }
         let level = GrantLevel::Database(database.to_string());
@@ -263,7 +256,7 @@ impl ManagementConn {
     /// Revokes the privileges on a dropped database from the accounts that cannot have a grant naming it,
     /// which would outlive the database.
     pub async fn revoke_all(&mut self, database: &str) -> Result<(), ShardError> {
-        if !self.has_grants() {
+        if !self.conn.has(Capability::Grants) {
             return Ok(());
         }
         let has_all =

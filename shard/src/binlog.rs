@@ -4,6 +4,7 @@ use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::gtid::GtidSet;
+use catalog::Capability;
 use std::future::poll_fn;
 use std::time::Duration;
 use wire::binlog::{FIRST_EVENT_OFFSET, put_dump, put_dump_gtid};
@@ -63,7 +64,7 @@ pub struct BinlogStream {
 impl ServerConn {
     /// Returns the server_id. A binlog position is valid only on the server that it came from.
     pub async fn server_id(&mut self) -> Result<u64, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::Binlog) {
             // The positions of a change log are valid on every server of its shard.
             return Ok(0);
         }
@@ -73,7 +74,7 @@ impl ServerConn {
 
     /// Returns binlog file, position and filters; empty if binary logging is off.
     async fn binlog_status(&mut self) -> Result<Vec<String>, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::Binlog) {
             let position = self
                 .engine_number(EngineCommand::ChangePosition, NO_ARGUMENTS)
                 .await?;

@@ -27,7 +27,7 @@ use crate::settings::Settings;
 use crate::term::PrimaryTerm;
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
-use catalog::Engine;
+use catalog::{Capability, Engine};
 use errors::AvailabilityError;
 use prefix::PendingPrefixes;
 use prefix_queue::PrefixQueue;
@@ -52,8 +52,7 @@ pub struct ServerConn {
     pub version: Arc<str>,
     /// True for an external server: applications bypass the proxies, so buffering cannot pause them.
     pub is_external: bool,
-    /// The engine behind the connection.
-    pub engine: Engine,
+    engine: Engine,
     capabilities: u64,
     challenge: Challenge,
     open: OpenThread,
@@ -181,6 +180,12 @@ impl ServerConn {
         Ok(conn)
     }
 
+    /// Returns true if the shard's engine has the capability.
+    #[inline]
+    pub fn has(&self, capability: Capability) -> bool {
+        self.engine.has(capability)
+    }
+
     /// Reuses the stream as a fresh connection of `login`'s account (COM_CHANGE_USER). This avoids the TCP
     /// and TLS handshakes and a new server thread.
     pub(crate) async fn for_account(
@@ -189,7 +194,7 @@ impl ServerConn {
         fresh: Rc<Settings>,
         prepared_max: usize,
     ) -> Result<Self, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::NativeSql) {
             let class = ConnClass {
                 account: login.account,
                 ..self.class
@@ -446,7 +451,7 @@ impl ServerConn {
     pub fn note_possible_locks(&mut self) {
         self.may_hold_stray_locks |= !self.is_autocommit
             && !self.in_transaction
-            && self.engine.is_native()
+            && self.has(Capability::NativeSql)
             && !self.version.contains("MariaDB");
     }
 

@@ -11,6 +11,7 @@ use crate::error::ShardError;
 use crate::login::Login;
 use crate::server_kind::ServerKind;
 use crate::term::REPLACED;
+use catalog::Capability;
 use sql::Flavor;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -315,7 +316,7 @@ async fn probe(
         }
     };
     let mut engine = None;
-    if !conn.engine.is_native() {
+    if !conn.has(Capability::SystemTables) {
         conn.require_writable().await?;
         engine = Some(conn.engine_status().await?);
     }

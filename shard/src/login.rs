@@ -12,7 +12,7 @@ use crate::open_threads::OpenThread;
 use crate::term::{PrimaryTerm, REPLACED};
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
-use catalog::Engine;
+use catalog::{Capability, Engine};
 use errors::AvailabilityError;
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
@@ -110,8 +110,12 @@ pub(crate) struct Challenge {
 }
 
 impl Login {
-    /// Returns the engine of the shard.
-    pub fn engine(&self) -> Engine {
+    /// Returns true if the shard's engine has the capability.
+    pub fn has(&self, capability: Capability) -> bool {
+        self.engine().has(capability)
+    }
+
+    pub(crate) fn engine(&self) -> Engine {
         if self.adapter.is_some() {
             Engine::Postgres
         } else {

@@ -5,6 +5,7 @@
 #![allow(unreachable_pub)]
 
 mod cycles;
+mod engines;
 mod error_packets;
 mod layers;
 mod names;

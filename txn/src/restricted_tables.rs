@@ -1,7 +1,7 @@
 //! Selects the tables whose restrictions in mode `compensating` only a shard can tell. Asking a shard takes
 //! several statements, which ordinary tables should not cost.
 
-use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use catalog::{Capability, Catalog, Placement, ShardId, Table, TableName};
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeSet;
 
@@ -28,7 +28,10 @@ pub fn logging_shard(catalog: &Catalog, table: &Table) -> Option<ShardId> {
         Placement::Reference => true,
         Placement::View(_) => false,
     };
-    let shard = catalog.native_shards().into_iter().find(has_rows);
+    let shard = catalog
+        .shards_with(Capability::NativeSql)
+        .into_iter()
+        .find(has_rows);
     shard.filter(|_| !table.is_view())
 }
 

@@ -3,7 +3,7 @@
 
 use crate::Cluster;
 use crate::grants::databases;
-use catalog::Catalog;
+use catalog::{Capability, Catalog};
 use shard::account::ManagementConn;
 use shard::{Login, ShardError};
 use std::cell::RefCell;
@@ -47,7 +47,7 @@ impl Definers {
         let Some(manager) = shards
             .get(shard)
             .and_then(|h| h.manager.as_ref())
-            .filter(|m| m.engine().is_native())
+            .filter(|m| m.has(Capability::StoredObjects))
         else {
             return true;
         };

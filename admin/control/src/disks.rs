@@ -3,7 +3,7 @@
 use crate::Cluster;
 use crate::connection::connect;
 use admin_types::report::{Finding, Severity};
-use catalog::{Instance, Shard};
+use catalog::{Capability, Instance, Shard};
 use futures_util::future::join_all;
 use shard::{DiskSpace, Login, ServerConn, ShardError};
 use std::time::Duration;
@@ -112,7 +112,7 @@ pub(crate) async fn measure(
 }
 
 async fn read(login: &Login) -> DiskReading {
-    if !login.engine().is_native() {
+    if !login.has(Capability::SystemTables) {
         return DiskReading::Unreported;
     }
     let reading = async { DiskReading::take(&mut connect(login).await?).await };
@@ -125,7 +125,7 @@ async fn read(login: &Login) -> DiskReading {
 
 /// Returns the instances that the inspection of a shard's primary does not measure.
 fn not_probed(shard: &Shard) -> &[Instance] {
-    if shard.engine().is_native() {
+    if shard.has(Capability::SystemTables) {
         shard.replicas()
     } else {
         shard.instances()

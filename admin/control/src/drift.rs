@@ -6,7 +6,9 @@ use crate::connection::connect;
 use crate::shard_tables::{ShardTables, holders};
 use admin_types::report::{Finding, Severity};
 use catalog::definition::Column;
-use catalog::{Catalog, Placement, SameName, ShardId, Table, TableDefinition, TableName};
+use catalog::{
+    Capability, Catalog, Placement, SameName, ShardId, Table, TableDefinition, TableName,
+};
 use peers::SharedPoll;
 use peers::call::PollTask;
 use schema::difference;
@@ -121,7 +123,7 @@ pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, ShardTables>
         for id in catalog.with_dialect_shard(&holders(catalog, &table.placement)) {
             let Some(shard) = shards
                 .get(&id)
-                .filter(|_| !table.is_view() || catalog.is_native(id))
+                .filter(|_| !table.is_view() || catalog.shard_has(id, Capability::StoredObjects))
             else {
                 continue;
             };

@@ -1,5 +1,6 @@
 //! The `[[shards]]` configuration section: a shard's address and this process's credentials for it.
 
+use catalog::Capability;
 use serde::Deserialize;
 use shard::{Login, Timeouts};
 use std::collections::HashMap;
@@ -143,7 +144,7 @@ pub fn instance_logins(
             .watch()
             .borrow()
             .shard_named(shard)
-            .is_none_or(|known| known.engine().is_native());
+            .is_none_or(|known| known.has(Capability::NativeSql));
         if is_native {
             by_name.get(shard).unwrap_or(&default)
         } else {

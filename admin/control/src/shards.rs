@@ -9,7 +9,7 @@ use crate::{
     name_case, ownership, provisioning,
 };
 use admin_types::command::{AdminCommand, CommandRequest};
-use catalog::Catalog;
+use catalog::{Capability, Catalog};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use meta::Service;
 use meta_client::{MetaError, MetaService};
@@ -184,7 +184,7 @@ pub fn with_added(
 ) -> Vec<ShardConfig> {
     let catalog = meta.watch().borrow().clone();
     let is_added = |shard: &&catalog::Shard| {
-        shard.engine().is_native() && configured.iter().all(|s| s.name != shard.name)
+        shard.has(Capability::NativeSql) && configured.iter().all(|s| s.name != shard.name)
     };
     let added = catalog
         .shards
@@ -313,7 +313,7 @@ pub async fn open_postgres(
     for shard in catalog
         .shards
         .values()
-        .filter(|shard| !shard.engine().is_native())
+        .filter(|shard| !shard.has(Capability::NativeSql))
     {
         let handle = postgres_handle(logins, shard, timing.timeouts, own)?;
         check_ownership(handle.privileged_login(), &catalog).await?;
@@ -478,7 +478,7 @@ impl CatalogWatcher {
             }
             handle.end_term();
             // A replica that the cluster promotes has all accounts.
-            if !shard.is_managed() || !shard.engine().is_native() {
+            if !shard.is_managed() || !shard.has(Capability::Binlog) {
                 self.own.verify_again(&shard.name);
             }
         }
@@ -536,7 +536,7 @@ impl CatalogWatcher {
             return;
         }
         let opened = match self.account(&s.name) {
-            _ if !s.engine().is_native() => postgres_handle(
+            _ if !s.has(Capability::NativeSql) => postgres_handle(
                 Logins::of(&self.cluster),
                 s,
                 self.timing.timeouts,

@@ -4,7 +4,7 @@ use crate::Cluster;
 use crate::connection::{PROBE_TIMEOUT, connect};
 use crate::host_checks::replica_count;
 use admin_types::report::{Finding, Severity};
-use catalog::{Catalog, ShardId, Table, TableName};
+use catalog::{Capability, Catalog, ShardId, Table, TableName};
 use futures_util::future::join_all;
 use shard::{Login, ShardError};
 use std::collections::BTreeMap;
@@ -133,7 +133,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
     let shards = cluster.shards.all();
     let native = shards
         .iter()
-        .filter(|(_, handle)| handle.login.engine().has_binlog());
+        .filter(|(_, handle)| handle.login.has(Capability::Binlog));
     let warnings = native.map(async |(name, handle)| {
         let count = async { replica_count(&mut connect(handle.privileged_login()).await?).await };
         // A server that does not respond has its own finding.

@@ -8,7 +8,7 @@ use super::{base_copy, physical, postgres, settings};
 use crate::error::{BackupError, failed};
 use crate::manifest::{BaseCopy, RestorePoint, ShardPoint, StoredFile};
 use catalog::backup::BackupMethod;
-use catalog::{Shard, ShardId, State};
+use catalog::{Capability, Shard, ShardId, State};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use shard::GtidSet;
@@ -137,7 +137,7 @@ impl<'c> Recorder<'c> {
                 catalog
                     .shards
                     .values()
-                    .filter(|s| s.engine().has_binlog() && !self.tracks.contains_key(&s.id)),
+                    .filter(|s| s.has(Capability::Binlog) && !self.tracks.contains_key(&s.id)),
             );
             for shard in &new {
                 let prepared =

@@ -6,7 +6,7 @@ use crate::binlog::event::{EventReader, Meaning};
 use crate::binlog::replay::is_account_statement;
 use crate::error::{BackupError, failed, refused};
 use crate::manifest::RestorePoint;
-use catalog::{Shard, State};
+use catalog::{Capability, Shard, State};
 use ha::InstanceLogin;
 use ha::server::InstanceConn;
 use shard::{ConnClass, GtidSet, Login, ResumePoint, ServerConn};
@@ -26,7 +26,7 @@ pub(super) async fn recover(
     let mut primaries = Vec::new();
     for (shard, part) in state.catalog.shards.values().zip(point.shards.values()) {
         // Every schema change of a PostgreSQL shard is in the dialect shard's binlog too.
-        if !shard.engine().has_binlog() {
+        if !shard.has(Capability::Binlog) {
             continue;
         }
         let (host, port) = shard.primary().address();

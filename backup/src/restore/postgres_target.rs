@@ -4,7 +4,7 @@ use crate::error::{BackupError, failed, refused};
 use crate::manifest::BaseCopy;
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
-use catalog::{Catalog, Shard, State};
+use catalog::{Capability, Catalog, Shard, State};
 use ha::InstanceLogin;
 use postgres_shard::dump::{PostgresDatabase, finish};
 use tokio::io::AsyncWriteExt;
@@ -76,12 +76,12 @@ impl<'m> PostgresTarget<'m> {
 
     /// Raises the sequences above the ids of the rows.
     pub(super) async fn raise_sequences(&self, state: &mut State) {
-        for table in state
-            .catalog
-            .tables
-            .values()
-            .filter(|t| t.sharding().is_some() && state.catalog.is_adapted(&t.placement))
-        {
+        for table in state.catalog.tables.values().filter(|t| {
+            t.sharding().is_some()
+                && !state
+                    .catalog
+                    .placement_has(&t.placement, Capability::NativeSql)
+        }) {
             if let Some(id) = &table.auto_increment {
                 let largest = self.database.largest_id(&table.name, &id.column).await;
                 let next = state.sequences.entry(table.id.0).or_insert(1);

@@ -4,6 +4,28 @@ use crate::command::Rejected;
 use crate::model::{Catalog, Placement, ShardId};
 use crate::shard::{PostgresShard, Shard};
 
+/// Something that the servers of only some engines have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Capability {
+    /// The server itself speaks MySQL's protocol and evaluates its SQL. Otherwise an adapter does, with the
+    /// session state and table definitions of the dialect shard.
+    NativeSql,
+    /// Views, triggers, stored routines and events.
+    StoredObjects,
+    /// MySQL's system tables and variables describe this server. Otherwise they describe the dialect shard,
+    /// and the adapter must be asked.
+    SystemTables,
+    /// InnoDB's behaviour and diagnostics: locking reads wait for uncommitted rows, and AUTO_INCREMENT
+    /// counters cover them.
+    InnoDb,
+    /// The server's accounts enforce the clients' privileges. Otherwise those of the dialect shard do.
+    Grants,
+    /// Changes can be read from a binlog, and the proxies can manage replication.
+    Binlog,
+    /// A branch can commit provisionally with an undo log. Otherwise it is always prepared.
+    UndoLog,
+}
+
 /// The database engine of a shard. Callers ask for a capability instead of comparing engines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Engine {
@@ -15,65 +37,71 @@ pub enum Engine {
 }
 
 impl Engine {
-    /// True if the server itself defines what SQL means, and so runs stored programs, views, pipelines and
-    /// client sessions' state. The other shards rely on the dialect shard for that.
-    pub fn is_native(self) -> bool {
-        self == Engine::MySql
-    }
-
-    /// True if changes are read from a binlog, and replication is managed by the proxies.
-    pub fn has_binlog(self) -> bool {
-        self == Engine::MySql
-    }
-
-    /// True if a branch can commit provisionally with an undo log. Others are always prepared.
-    pub fn has_undo_log(self) -> bool {
-        self == Engine::MySql
+    /// Returns true if the engine's servers have the capability.
+    #[inline]
+    pub fn has(self, capability: Capability) -> bool {
+        match capability {
+            Capability::NativeSql
+            | Capability::StoredObjects
+            | Capability::SystemTables
+            | Capability::InnoDb
+            | Capability::Grants
+            | Capability::Binlog
+            | Capability::UndoLog => self == Engine::MySql,
+        }
     }
 }
 
 impl Shard {
-    /// Returns the shard's engine.
-    pub fn engine(&self) -> Engine {
-        if self.postgres.is_some() {
-            Engine::Postgres
-        } else {
-            Engine::MySql
+    /// Returns true if the shard's engine has the capability.
+    #[inline]
+    pub fn has(&self, capability: Capability) -> bool {
+        match self.postgres {
+            Some(_) => Engine::Postgres.has(capability),
+            None => Engine::MySql.has(capability),
         }
     }
 }
 
 impl Catalog {
-    /// Returns the engine of a shard, which may be joining.
-    pub fn engine_of(&self, shard: ShardId) -> Engine {
+    /// Returns false if the shard, which may be joining, is known to lack the capability.
+    pub fn shard_has(&self, shard: ShardId, capability: Capability) -> bool {
         let found = self.shards.get(&shard).or_else(|| self.joining.get(&shard));
-        found.map_or(Engine::MySql, Shard::engine)
+        found.is_none_or(|shard| shard.has(capability))
     }
 
-    /// Returns true if the shard's server runs MySQL's SQL itself.
-    pub fn is_native(&self, shard: ShardId) -> bool {
-        self.engine_of(shard).is_native()
+    /// Returns true if each of `shards` has the capability.
+    pub fn all_have(&self, shards: &[ShardId], capability: Capability) -> bool {
+        shards
+            .iter()
+            .all(|shard| self.shard_has(*shard, capability))
     }
 
-    /// Returns the ids of the MariaDB and MySQL shards in ascending order.
-    pub fn native_shards(&self) -> Vec<ShardId> {
-        self.shards
-            .values()
-            .filter(|s| s.engine().is_native())
-            .map(|s| s.id)
-            .collect()
+    /// Returns true if every shard that holds rows of a table with this placement has the capability.
+    pub fn placement_has(&self, placement: &Placement, capability: Capability) -> bool {
+        match placement {
+            Placement::Single(shard) | Placement::View(shard) => self.shard_has(*shard, capability),
+            Placement::Reference => self.shards.values().all(|shard| shard.has(capability)),
+            Placement::Sharded(sharding) => self.all_have(sharding.shards(), capability),
+        }
+    }
+
+    /// Returns the shards that have the capability, in ascending order.
+    pub fn shards_with(&self, capability: Capability) -> Vec<ShardId> {
+        let capable = self.shards.values().filter(|shard| shard.has(capability));
+        capable.map(|shard| shard.id).collect()
     }
 
     /// Returns the shard that evaluates SQL for the PostgreSQL shards, and has the definitions of all their
     /// tables. It cannot be removed while there are any.
     pub fn dialect_shard(&self) -> Option<&Shard> {
-        self.shards.values().find(|s| s.engine().is_native())
+        self.shards.values().find(|s| s.has(Capability::NativeSql))
     }
 
     /// Returns the shard that describes the tables of `shard` in SHOW and information_schema.
     pub fn describing_shard(&self, shard: ShardId) -> ShardId {
         self.dialect_shard()
-            .filter(|_| !self.is_native(shard))
+            .filter(|_| !self.shard_has(shard, Capability::NativeSql))
             .map_or(shard, |dialect| dialect.id)
     }
 
@@ -92,8 +120,8 @@ impl Catalog {
         let others = self
             .shards
             .keys()
-            .filter(|s| !self.is_native(**s) && shards.contains(s));
-        self.native_shards()
+            .filter(|s| !self.shard_has(**s, Capability::NativeSql) && shards.contains(s));
+        self.shards_with(Capability::NativeSql)
             .into_iter()
             .chain(others.copied())
             .collect()
@@ -102,20 +130,12 @@ impl Catalog {
     /// Returns `shards` in the order of a schema change: the native ones first, with the dialect shard if
     /// another one follows.
     pub fn with_dialect_shard(&self, shards: &[ShardId]) -> Vec<ShardId> {
-        let (mut native, others): (Vec<_>, Vec<_>) =
-            shards.iter().partition(|s| self.is_native(**s));
+        let (mut native, others): (Vec<_>, Vec<_>) = shards
+            .iter()
+            .partition(|s| self.shard_has(**s, Capability::NativeSql));
         let dialect = self.dialect_shard().map(|shard| shard.id);
         native.extend(dialect.filter(|id| !others.is_empty() && !native.contains(id)));
         [native, others].concat()
-    }
-
-    /// Returns true if a PostgreSQL shard holds rows of a table with this placement.
-    pub fn is_adapted(&self, placement: &Placement) -> bool {
-        match placement {
-            Placement::Single(shard) | Placement::View(shard) => !self.is_native(*shard),
-            Placement::Reference => self.shards.values().any(|s| !s.engine().is_native()),
-            Placement::Sharded(sharding) => sharding.shards().iter().any(|s| !self.is_native(*s)),
-        }
     }
 
     /// Adds a PostgreSQL shard, or changes its servers. A new primary starts a new term.

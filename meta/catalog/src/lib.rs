@@ -52,7 +52,7 @@ pub use column_name::SameName;
 pub use command::{Command, DefinitionUpdate, Rejected};
 pub use day_window::DayWindow;
 pub use definition::TableDefinition;
-pub use engine::Engine;
+pub use engine::{Capability, Engine};
 pub use function::{BoundLiteral, Function, FunctionKind, NoPartition, RangeBound};
 pub use group::{InvalidSharding, Partition, PartitionId, Sharding, TableGroup};
 pub use incarnation::{Fence, Incarnation, PeerPort, Registration};

@@ -4,6 +4,7 @@ use crate::administrator::Administrator;
 use crate::backup::BackupState;
 use crate::definition::TableDefinition;
 use crate::deserialization::StoredCatalog;
+use crate::engine::Capability;
 use crate::foreign_key_rule::ForeignKeyRule;
 use crate::global_index::Uniqueness;
 use crate::group::{Sharding, TableGroup};
@@ -147,7 +148,9 @@ impl Table {
     /// Returns a shard that has the definition of this table or view; `None` if there are no shards.
     pub fn defining_shard(&self, catalog: &Catalog) -> Option<ShardId> {
         match &self.placement {
-            Placement::Single(_) | Placement::Sharded(_) if catalog.is_adapted(&self.placement) => {
+            Placement::Single(_) | Placement::Sharded(_)
+                if !catalog.placement_has(&self.placement, Capability::NativeSql) =>
+            {
                 catalog.dialect_shard().map(|shard| shard.id)
             }
             Placement::Single(shard) | Placement::View(shard) => Some(*shard),

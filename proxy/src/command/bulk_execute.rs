@@ -15,7 +15,7 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
-use catalog::ShardId;
+use catalog::{Capability, ShardId};
 use errors::PrepareError;
 use router::{Access, Plan, Target};
 use smallvec::SmallVec;
@@ -61,9 +61,9 @@ async fn execute(session: &mut Session, statement: &ClientStatement, body: &[u8]
             || statement.columns > 0
             || !can_split(&types, bulk.rows);
         // During a resharding cutover, each row is buffered like a separate statement.
-        match fixed_write_shard(plan)
-            .filter(|shard| is_open && stays_whole && catalog.is_native(*shard))
-        {
+        match fixed_write_shard(plan).filter(|shard| {
+            is_open && stays_whole && catalog.shard_has(*shard, Capability::NativeSql)
+        }) {
             Some(shard) => on_one_shard(session, shard, statement, types, bulk.rows, run).await,
             None => row_by_row(session, statement, plan, &types, bulk.rows).await,
         }

@@ -10,6 +10,7 @@ use catalog::partition_job::PartitionCommand;
 use catalog::{Command, GrantLevel, Placement, Privilege, SameName, Sharding, Table, TableName};
 use errors::{ClientError, DdlError, PartitionError};
 use router::RequiredPrivilege;
+use router::plan::engine_limits::check_partition_shards;
 use schema::partition::plan::{PartitionPlan, PartitionPlanner, affected_rows, uncovered_rows};
 use schema::partition::{interval, rows};
 use schema::rule_clause::rule_of;
@@ -137,16 +138,7 @@ impl DdlExecutor<'_> {
         if change.changes_rule() {
             self.require(Privilege::Alter, &plan.objects)?;
         }
-        // A PostgreSQL shard has the table only while it has one of its partitions.
-        let catalog = self.worker.catalog();
-        let adapted = |shards: &[catalog::ShardId]| catalog.native_shards_and(shards);
-        if adapted(table.sharding().map_or(&[], |s| s.shards())) != adapted(change.after.shards()) {
-            let what =
-                "gaining its first partition of a table or losing its last, except by shardctl \
-                reshard"
-                    .to_string();
-            return Err(errors::PostgresError::NotOnPostgres { what }.into());
-        }
+        check_partition_shards(&self.worker.catalog(), table, change.after.shards())?;
         // Rows that must move are found before the fence would refuse their writers.
         let may_move = change.emptied.is_empty() && !change.is_catalog_only();
         if may_move

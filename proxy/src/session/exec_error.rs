@@ -86,7 +86,6 @@ impl_from_errors! {
     MetadataError,
     NameError,
     PartitionError,
-    PostgresError,
     PrepareError,
     ProtocolError,
     ReadError,

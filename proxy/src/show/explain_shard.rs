@@ -11,7 +11,7 @@ use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show::send_result;
 use crate::show::sharding_advice::advice;
-use catalog::Placement;
+use catalog::{Capability, Placement};
 use errors::ReadError;
 use router::bind::explain::explain;
 use router::parse::tokens::is_word;
@@ -102,7 +102,7 @@ async fn translation(
     );
     let Some(shard) = shards
         .into_iter()
-        .find(|shard| is_on_rows && !run.catalog.is_native(*shard))
+        .find(|shard| is_on_rows && !run.catalog.shard_has(*shard, Capability::NativeSql))
     else {
         return Ok(None);
     };

@@ -1,7 +1,7 @@
 //! Drops the insert fences ([`schema::insert_fence`]) that a schema change makes obsolete.
 
 use super::Worker;
-use catalog::{ShardId, TableName};
+use catalog::{Capability, ShardId, TableName};
 use schema::insert_fence;
 use schema::partition::plan::PartitionPlan;
 use schema::partition::rows;
@@ -18,7 +18,8 @@ impl Worker {
         let catalog = self.catalog();
         let handles = self.shared.shards();
         let handle = handles.get(catalog.shard_name(shard));
-        let Some(handle) = handle.filter(|_| catalog.is_native(shard)) else {
+        let Some(handle) = handle.filter(|_| catalog.shard_has(shard, Capability::StoredObjects))
+        else {
             return Ok(());
         };
         let login = handle.privileged_login();

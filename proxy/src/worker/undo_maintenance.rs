@@ -8,7 +8,7 @@ use super::undo_invalidation::{OutdatedLogs, with_dependents};
 use super::undo_setup::is_stable;
 use super::undo_table_cache::{UndoLogState, UndoTable};
 use crate::catalog_diff::changed_tables;
-use catalog::{Catalog, ShardId, Table, TableName};
+use catalog::{Capability, Catalog, ShardId, Table, TableName};
 use futures_util::future::join_all;
 use peers::SharedPoll;
 use peers::call::PollTask;
@@ -121,7 +121,8 @@ impl Worker {
                 by_shard.entry(shard).or_default().push(&table.name);
             }
         }
-        let passes = catalog.native_shards().into_iter().map(|shard| {
+        let logging = catalog.shards_with(Capability::UndoLog);
+        let passes = logging.into_iter().map(|shard| {
             let tables = by_shard.remove(&shard).unwrap_or_default();
             self.prepare_shard(catalog, shard, tables, pass)
         });

@@ -26,7 +26,7 @@ use crate::model::row_placement::RowPlacer;
 use crate::model::table_names::{Layout, quoted};
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::primaries::Primaries;
-use catalog::{ShardId, TableName};
+use catalog::{Capability, ShardId, TableName};
 use shard::{BinlogPosition, ResumePoint, ServerConn};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -459,7 +459,7 @@ impl CopyStream {
         let high = chunk_end(conn, table, &serving, low.as_deref(), rows).await?;
         let chunk = table.copied_rows(&table.key.between(low.as_deref(), high.as_deref()));
         // MariaDB's snapshots are consistent with its binlog; see `start_point`.
-        if conn.engine.has_binlog() && !conn.version.contains("MariaDB") {
+        if conn.has(Capability::Binlog) && !conn.version.contains("MariaDB") {
             commit_wait::wait_for(conn, table, &serving, &chunk).await?;
         }
         let rows = self

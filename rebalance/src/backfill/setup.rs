@@ -10,7 +10,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::{Layout, MOVE_DATABASE};
 use crate::server::connections::{Role, Servers};
 use crate::server::primaries::Primaries;
-use catalog::{SameName, ShardId};
+use catalog::{Capability, SameName, ShardId};
 use schema::foreign_key_text::with_indexes;
 use shard::{BinlogPosition, ResumePoint, ServerConn};
 use sql::Flavor;
@@ -61,11 +61,10 @@ pub(crate) async fn prepare(
     for shard in plan.sources() {
         let mut conn = servers.open(shard, Role::Prepare).await?;
         checkpoint.clear(&mut conn).await?;
-        let has_binlog = conn.engine.has_binlog();
         for table in plan
             .tables
             .iter()
-            .filter(|table| !has_binlog && table.sources.contains(&shard))
+            .filter(|table| table.sources.contains(&shard))
         {
             change_log::start(&mut conn, servers.job, table.id, &table.name).await?;
         }
@@ -132,7 +131,7 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             let made = conn.run(&create).await;
             made.map_err(|e| check_constraints::with_hint(e.into(), table))?;
             triggers::validate(&mut conn, table).await?;
-            if !conn.engine.has_binlog() && !table.keeps_source {
+            if !table.keeps_source {
                 // The rollback window needs the changes from the first moment after the cutover.
                 change_log::start(&mut conn, servers.job, table.id, &table.shadow).await?;
             }
@@ -146,7 +145,7 @@ async fn start_point(conn: &mut ServerConn) -> Result<ResumePoint, ReshardError>
     let none = || ReshardError::new("the binary log is disabled (log_bin is off)");
     // On MySQL, logged changes may not be committed yet; each chunk waits for that.
     let mut point = conn.binlog_end().await?.ok_or_else(none)?;
-    if !conn.engine.has_binlog() {
+    if !conn.has(Capability::Binlog) {
         return Ok(point);
     }
     if conn.version.contains("MariaDB") {

@@ -5,7 +5,7 @@ use crate::ReshardError;
 use crate::catch_up::change_queue::ChangeQueue;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::ChangedRows;
-use catalog::{JobId, ShardId, TableId, TableName};
+use catalog::{Capability, JobId, ShardId, TableId, TableName};
 use meta_client::clock::now_ms;
 use shard::{EngineCommand, ResumePoint, ServerConn};
 use std::convert::Infallible;
@@ -30,12 +30,13 @@ pub(crate) async fn start(
     table: TableId,
     copy: &TableName,
 ) -> Result<(), ReshardError> {
-    conn.ask_engine(
+    let log = log_name(job, table);
+    manage(
+        conn,
         EngineCommand::StartCapture,
-        &[&copy.database, &copy.table, &log_name(job, table)],
+        &[&copy.database, &copy.table, &log],
     )
-    .await?;
-    Ok(())
+    .await
 }
 
 /// Drops a table's log and triggers, if it has any.
@@ -44,8 +45,18 @@ pub(crate) async fn stop(
     job: JobId,
     table: TableId,
 ) -> Result<(), ReshardError> {
-    conn.ask_engine(EngineCommand::StopCapture, &[log_name(job, table)])
-        .await?;
+    manage(conn, EngineCommand::StopCapture, &[&log_name(job, table)]).await
+}
+
+/// Does nothing on a shard with a binlog, which has all changes anyway.
+async fn manage(
+    conn: &mut ServerConn,
+    command: EngineCommand,
+    arguments: &[&str],
+) -> Result<(), ReshardError> {
+    if !conn.has(Capability::Binlog) {
+        conn.ask_engine(command, arguments).await?;
+    }
     Ok(())
 }
 

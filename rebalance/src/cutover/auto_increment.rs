@@ -3,7 +3,7 @@
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::{MOVE_DATABASE, quoted};
-use catalog::{ShardId, TableName};
+use catalog::{Capability, ShardId, TableName};
 use shard::{EngineCommand, ServerConn};
 use sql::literal::quote_string;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub(crate) async fn read(
     conn: &mut ServerConn,
     tables: &[MovingTable],
 ) -> Result<Counters, ReshardError> {
-    if !conn.engine.is_native() {
+    if !conn.has(Capability::SystemTables) {
         let mut counters = Counters::new();
         for copy in tables.iter().flat_map(|t| [&t.away, &t.shadow]) {
             let next = conn

@@ -3,6 +3,7 @@
 
 use crate::ReshardError;
 use crate::model::copy_plan::CopyPlan;
+use catalog::Capability;
 use shard::ServerConn;
 use std::time::Duration;
 use supervisor::Backoff;
@@ -19,7 +20,7 @@ pub(crate) async fn stop_capture(
     plan: &CopyPlan,
     until: Instant,
 ) -> Result<(), ReshardError> {
-    if !conn.engine.has_undo_log() || !has_undo_tables(conn).await? {
+    if !conn.has(Capability::UndoLog) || !has_undo_tables(conn).await? {
         return Ok(());
     }
     let mut retries = Backoff::fixed(NEEDED_PAUSE).until(until);

@@ -9,8 +9,8 @@ use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::fencing::fence_deregistered_proxies;
 use catalog::index_job::{IndexCommand, IndexJob, IndexTask};
 use catalog::{
-    Catalog, Change, Command, Job, JobKind, JobLease, JobState, ShardId, ShardProgress, Table,
-    TableName,
+    Capability, Catalog, Change, Command, Job, JobKind, JobLease, JobState, ShardId, ShardProgress,
+    Table, TableName,
 };
 use futures_util::future::LocalBoxFuture;
 use jobs::{JobError, JobHandler};
@@ -212,7 +212,7 @@ impl IndexJobHandler {
     /// No statement uses a detached table, and DROP TABLE waits for the transactions that have.
     async fn drop_table(&self, catalog: &Catalog, name: &TableName) -> Result<(), IndexError> {
         let mut conns = self.connections();
-        for shard in catalog.native_shards() {
+        for shard in catalog.shards_with(Capability::NativeSql) {
             let conn = conns.on(shard).await?;
             if has_undo_tables(conn).await?
                 && let UndoSetup::Busy(why) | UndoSetup::Refused(why) =

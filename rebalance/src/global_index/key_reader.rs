@@ -3,7 +3,7 @@
 use super::error::IndexError;
 use crate::model::primary_key::{Literal, PrimaryKey};
 use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
-use catalog::{Placement, ShardId};
+use catalog::{Capability, Placement, ShardId};
 use router::plan::global_keys::{
     GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals,
 };
@@ -160,7 +160,7 @@ impl KeyReader {
             format!("{source} WHERE {range} ORDER BY {order} LIMIT 1")
         };
         let name = &self.keys.table.name;
-        if !conn.engine.is_native() {
+        if !conn.has(Capability::InnoDb) {
             // Its reads never show uncommitted rows. Later writers of the key are refused until it is
             // indexed.
             conn.ask_engine(

@@ -52,9 +52,7 @@ async fn clean_up_on(
     let moved = reshard.spec.tables.iter();
     let ids = moved.filter_map(|t| Some(catalog.tables.get(&t.name)?.id));
     for id in ids {
-        if !conn.engine.has_binlog() {
-            change_log::stop(&mut conn, job, id).await?;
-        }
+        change_log::stop(&mut conn, job, id).await?;
         for copy in [Layout::Old, Layout::New] {
             let name = quoted(&copy.name(job, id));
             conn.run(&format!("DROP TABLE IF EXISTS {name}")).await?;

@@ -29,7 +29,7 @@ use crate::server::primaries::Primaries;
 use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
 use crate::verify::{PassProgress, Verifier, VerifyPass};
 use catalog::reshard::ReshardLimits;
-use catalog::{Reshard, ShardId};
+use catalog::{Capability, Reshard, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::clock::now_ms;
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,7 +118,7 @@ impl<'c> Workflow<'c> {
             let job = cx.job();
             let tables = tables.clone();
             let queue = changes.clone();
-            if conn.engine.has_binlog() {
+            if conn.has(Capability::Binlog) {
                 let server_id = SERVER_ID + (job.0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
                 tasks.spawn_local(read_binlog(source, conn, server_id, from, tables, queue));
             } else {

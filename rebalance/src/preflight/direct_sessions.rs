@@ -4,7 +4,7 @@
 use crate::ReshardError;
 use crate::model::copy_plan::CopyPlan;
 use crate::server::connections::Servers;
-use catalog::{JobId, ShardId};
+use catalog::{Capability, JobId, ShardId};
 use meta_client::MetaService;
 use shard::ShardDirectory;
 use sql::literal::quote_string;
@@ -69,7 +69,7 @@ async fn clients(
     shard: ShardId,
 ) -> Result<Vec<String>, ReshardError> {
     let mut conn = servers.connect(shard).await?;
-    if !conn.engine.is_native() {
+    if !conn.has(Capability::SystemTables) {
         return Ok(Vec::new());
     }
     let databases = plan

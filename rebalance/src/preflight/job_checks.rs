@@ -15,7 +15,7 @@ use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
 use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
-use catalog::{Catalog, JobId, Placement, ShardId, Table};
+use catalog::{Capability, Catalog, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
 use schema::foreign_key::{KeyLocality, locality, refusal};
@@ -304,7 +304,7 @@ async fn check_server(
     out: &mut PreflightReport,
 ) -> Result<(), ReshardError> {
     let mut conn = servers.connect(shard).await?;
-    if !conn.engine.has_binlog() {
+    if !conn.has(Capability::Binlog) {
         return Ok(());
     }
     out.obstacles

@@ -3,7 +3,7 @@
 use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::routine::RoutineId;
-use catalog::{Catalog, ShardId};
+use catalog::{Capability, Catalog, ShardId};
 use shard::ServerConn;
 use sql::literal::quote_string;
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ pub(crate) async fn find_local_objects(
     let databases: Vec<_> = default_databases(catalog, shard)
         .map(|d| quote_string(d))
         .collect();
-    if databases.is_empty() || !catalog.is_native(shard) {
+    if databases.is_empty() || !catalog.shard_has(shard, Capability::StoredObjects) {
         return Ok(Vec::new());
     }
     let here = objects(&mut servers.connect(shard).await?, &databases).await?;

@@ -13,7 +13,7 @@ use crate::preflight::job_checks::{
 use crate::server::connections::Servers;
 use crate::server::privileges::has_table_privilege;
 use catalog::reshard::{NewReshard, ROW_MOVE_ROWS_MAX, Reshard, ReshardMethod, ReshardPhase};
-use catalog::{Catalog, JobId, Placement, ShardId};
+use catalog::{Capability, Catalog, JobId, Placement, ShardId};
 use meta_client::MetaService;
 use shard::{RowStream, ServerConn, ShardDirectory};
 use sql::ident::quote_name;
@@ -111,7 +111,7 @@ async fn choose(
     if plan
         .affected_shards()
         .iter()
-        .any(|shard| !catalog.is_native(*shard))
+        .any(|shard| !catalog.shard_has(*shard, Capability::Binlog))
     {
         return Ok(Choice::TableSwap("a PostgreSQL shard is involved".into()));
     }

@@ -5,8 +5,8 @@ use crate::ddl::table_definition::exact_definition;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::quoted;
 use crate::server::connections::Servers;
-use catalog::{Catalog, Placement, ShardId};
-use schema::postgres::check_definition;
+use catalog::{Capability, Catalog, Placement, ShardId};
+use schema::adapted_definition;
 use schema::show_create::table_body;
 use shard::ServerConn;
 
@@ -16,7 +16,7 @@ pub(super) async fn obstacles(
     catalog: &Catalog,
     table: &MovingTable,
 ) -> Result<Vec<String>, ReshardError> {
-    let is_adapted = |shards: &[ShardId]| shards.iter().any(|shard| !catalog.is_native(*shard));
+    let is_adapted = |shards: &[ShardId]| !catalog.all_have(shards, Capability::NativeSql);
     let name = &table.name;
     let mut out = Vec::new();
     let Some(first) = table
@@ -51,7 +51,7 @@ pub(super) async fn obstacles(
         ));
     }
     let create = exact_definition(&mut servers.connect(*first).await?, name).await?;
-    match check_definition(name, table_body(&create)) {
+    match adapted_definition(name, table_body(&create)) {
         Err(why) => report(why.to_string()),
         Ok(definition) => {
             let conditions = Vec::from_iter(
@@ -60,11 +60,9 @@ pub(super) async fn obstacles(
                     .iter()
                     .filter_map(|c| Some((&*c.name, c.unfit_condition()?))),
             );
-            for source in table
-                .sources
-                .iter()
-                .filter(|shard| catalog.is_native(**shard) && !conditions.is_empty())
-            {
+            for source in table.sources.iter().filter(|shard| {
+                catalog.shard_has(**shard, Capability::NativeSql) && !conditions.is_empty()
+            }) {
                 let mut conn = servers.connect(*source).await?;
                 unfit_values(&mut conn, table, &conditions)
                     .await?

@@ -2,7 +2,7 @@
 
 use crate::ReshardError;
 use crate::server::connections::Servers;
-use catalog::ShardId;
+use catalog::{Capability, ShardId};
 use shard::{ServerConn, ShardError, kill_query};
 use std::pin::pin;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const INTERRUPTED: u16 = 1317;
 /// Returns the NOWAIT clause if the server supports it. An external server's tables may be in constant use,
 /// so there only a queued request gets the lock.
 pub(crate) fn no_wait(conn: &ServerConn) -> &'static str {
-    if !conn.engine.is_native() || conn.version.contains("MariaDB") && !conn.is_external {
+    if !conn.has(Capability::NativeSql) || conn.version.contains("MariaDB") && !conn.is_external {
         " NOWAIT"
     } else {
         ""

@@ -17,7 +17,8 @@ use crate::analyze::calls::Call;
 use crate::analyze::context::PlanContext;
 use crate::analyze::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use catalog::{
-    Catalog, KeyColumn, Placement, SameName, Sharding, Table, TableDefinition, TableName,
+    Capability, Catalog, KeyColumn, Placement, SameName, Sharding, Table, TableDefinition,
+    TableName,
 };
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -300,7 +301,7 @@ pub(crate) fn is_cross_shard_view(catalog: &Catalog, table: &Table) -> bool {
 fn reads_distributed_table(catalog: &Catalog, view: &Table) -> bool {
     view_references(catalog, view).is_some_and(|(names, _)| {
         names.tables.iter().any(|t| match t.placement {
-            Placement::Single(shard) => !catalog.is_native(shard),
+            Placement::Single(shard) => !catalog.shard_has(shard, Capability::StoredObjects),
             Placement::View(_) => t.id != view.id && reads_distributed_table(catalog, t),
             Placement::Reference | Placement::Sharded(_) => true,
         })

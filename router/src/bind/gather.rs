@@ -21,7 +21,7 @@ use crate::plan::select::gather::full_text::{self, FullTextPredicates};
 use crate::plan::select::gather::tie_breakers::TieBreakers;
 use crate::plan::select::gather::{Gather, GatherTable, RowLocation, locking};
 use crate::plan::select::strategy::Strategy;
-use catalog::{ShardId, TableName};
+use catalog::{Capability, ShardId, TableName};
 use errors::ReadError;
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
@@ -214,7 +214,7 @@ impl Gather {
         let gather_shard = all
             .iter()
             .rev()
-            .filter(|s| cx.catalog.is_native(**s))
+            .filter(|s| cx.catalog.shard_has(**s, Capability::NativeSql))
             .max_by_key(|s| count(s))
             .copied();
         let gather_shard = self.place.or(gather_shard).unwrap_or(any);

@@ -9,7 +9,7 @@ use crate::bind::args::Args;
 use crate::parse::value_source::ValueSource;
 use catalog::definition::{Action, ForeignKey};
 use catalog::global_index::{INDEX_TABLE_PREFIX, is_index_table};
-use catalog::{Catalog, Placement, ShardId, TableName};
+use catalog::{Capability, Catalog, Placement, ShardId, TableName};
 use errors::ReadError;
 use sql::ident::{quote_name, spelling_of};
 use sql::literal::hex_utf8;
@@ -240,7 +240,7 @@ impl NameFilter {
 impl SchemaLookup {
     /// Chooses a shard that has all objects selected by these values; returns a refusal if there is none.
     pub fn shard(&self, catalog: &Catalog, args: &Args<'_>) -> Result<ShardId, Refusal> {
-        let mut candidates = catalog.native_shards();
+        let mut candidates = catalog.shards_with(Capability::SystemTables);
         let mut prefer = self.database.clone();
         for table_filter in &self.parts {
             let databases = self.texts(table_filter.databases.as_deref(), args);

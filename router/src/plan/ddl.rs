@@ -15,7 +15,7 @@ use self::steps::{JobStep, shards_by, shards_of};
 use crate::Refusal;
 use crate::analyze::table_references::CommonPlacement;
 use crate::plan::Planner;
-use catalog::{Placement, ShardId, Table, TableName};
+use catalog::{Capability, Placement, ShardId, Table, TableName};
 use errors::{DdlError, ErrorClass};
 use sql::ddl::{CreateTable, Ddl};
 use sql::shard_by::ShardBy;
@@ -136,7 +136,7 @@ impl Planner<'_> {
                 let name = self.ctx.full_name(view)?;
                 let shards = match self.common_shard(&name) {
                     Some(shard) => vec![catalog.describing_shard(shard)],
-                    None => catalog.native_shards(),
+                    None => catalog.shards_with(Capability::StoredObjects),
                 };
                 one(self.verbatim_step(vec![name], shards))
             }
@@ -157,7 +157,7 @@ impl Planner<'_> {
         let shards = match (&table.like, &table.rule) {
             _ if table.temporary => return None,
             (_, Some(rule)) => shards_by(catalog, Some(rule), &name)?,
-            (_, None) if has_pending_rule => catalog.native_shards(),
+            (_, None) if has_pending_rule => catalog.shards_with(Capability::NativeSql),
             (Some(like), None) => shards_of(catalog, self.ctx.table(like)?),
             (None, None) => shards_by(catalog, None, &name)?,
         };

@@ -2,7 +2,7 @@
 //! server, so once the table has rows on other shards they would see and change only part of it.
 
 use catalog::SameName;
-use catalog::{Catalog, Placement, Table, TableName};
+use catalog::{Capability, Catalog, Placement, Table, TableName};
 use shard::{ServerConn, ShardError};
 use sql::ident::name_of;
 use sql::literal::quote_string;
@@ -143,7 +143,9 @@ impl TableDistribution {
     pub fn of(catalog: &Catalog, placement: &Placement) -> Option<Self> {
         match placement {
             // The dialect shard has the table without its rows.
-            Placement::Single(shard) if !catalog.is_native(*shard) => Some(Self::Sharded),
+            Placement::Single(shard) if !catalog.shard_has(*shard, Capability::StoredObjects) => {
+                Some(Self::Sharded)
+            }
             Placement::Single(_) | Placement::View(_) => None,
             Placement::Reference => Some(Self::Replicated),
             Placement::Sharded(_) => Some(Self::Sharded),

@@ -3,7 +3,7 @@
 //!
 //! The trigger lets the proxies' accounts and undos pass, so one that outlives its purpose only costs time.
 
-use catalog::TableName;
+use catalog::{Capability, TableName};
 use shard::{ServerConn, ShardError};
 use sql::ident::quote_qualified;
 use sql::literal::quote_string;
@@ -33,7 +33,7 @@ pub async fn create(
 
 /// Drops the fence of a table, if it has one.
 pub async fn drop_from(conn: &mut ServerConn, table: &TableName) -> Result<(), ShardError> {
-    if !conn.engine.is_native() {
+    if !conn.has(Capability::StoredObjects) {
         return Ok(());
     }
     let sql = format!(

@@ -20,7 +20,7 @@ pub mod indexes;
 pub mod insert_fence;
 pub mod key;
 pub mod partition;
-pub mod postgres;
+mod postgres;
 mod quoting;
 pub mod read;
 pub mod reverse_alter;
@@ -38,5 +38,6 @@ pub mod trigger_guard;
 
 pub use catalog_update::{DefinitionConflict, definition_update, is_current};
 pub use difference::difference;
+pub use postgres::adapted_definition;
 pub use quoting::{for_mode, with_backticks};
 pub use read::{TableInfo, TableInfos};

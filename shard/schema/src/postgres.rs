@@ -3,11 +3,11 @@
 use catalog::TableName;
 use errors::PostgresError;
 
-/// Checks a definition as SHOW CREATE TABLE prints it after the table's name.
+/// Returns the table that the adapter makes of a definition, as SHOW CREATE TABLE prints it after the name.
 ///
 /// # Errors
 /// Names the first column, key or option that PostgreSQL cannot represent exactly.
-pub fn check_definition(
+pub fn adapted_definition(
     name: &TableName,
     body: &str,
 ) -> Result<postgres_sql::PgTable, PostgresError> {

@@ -25,10 +25,6 @@ pub type TableInfos = BTreeMap<String, TableInfo>;
 pub(crate) struct Row(Vec<Option<Vec<u8>>>);
 
 impl Row {
-    pub(crate) fn of(values: Vec<String>) -> Self {
-        Self(values.into_iter().map(|value| Some(value.into())).collect())
-    }
-
     pub(crate) fn get(&self, column: usize) -> Option<String> {
         let value = self.0.get(column)?.as_deref();
         value.map(|b| String::from_utf8_lossy(b).into_owned())
@@ -151,19 +147,20 @@ pub async fn own_foreign_keys(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Vec<String>, ShardError> {
-    if !conn.engine.is_native() {
-        return conn
-            .engine_values(EngineCommand::ForeignKeys, &[&name.database, &name.table])
-            .await;
-    }
     let db = quote_string(&name.database);
     let table = quote_string(&name.table);
     let sql = format!(
         "SELECT CONSTRAINT_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS \
          WHERE CONSTRAINT_SCHEMA = {db} AND TABLE_NAME = {table}"
     );
-    let rows = rows(conn, &sql).await?;
-    Ok(rows.iter().map(|r| r.text(0)).collect())
+    let rows = conn
+        .system_rows(
+            &sql,
+            EngineCommand::ForeignKeys,
+            &[&name.database, &name.table],
+        )
+        .await?;
+    Ok(rows.concat())
 }
 
 /// Returns a table's comment; empty if there is no such table.

@@ -7,7 +7,7 @@ use crate::dependents::{SearchScope, StoredObject, search};
 use catalog::routine::{
     DefinerPrivileges, RoutineDefinition, RoutineId, RoutineKind, StoredRoutine,
 };
-use catalog::{Catalog, ShardId};
+use catalog::{Capability, Catalog, ShardId};
 use errors::AvailabilityError;
 use futures_util::future::join_all;
 use router::analyze::routine::{calls, changes, has_dynamic_sql};
@@ -322,7 +322,7 @@ fn all_shards(catalog: &Catalog) -> impl Iterator<Item = ShardId> {
         .keys()
         .chain(catalog.joining.keys())
         .copied()
-        .filter(|shard| catalog.is_native(*shard))
+        .filter(|shard| catalog.shard_has(*shard, Capability::StoredObjects))
 }
 
 /// What a definer account may access.

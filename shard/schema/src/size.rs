@@ -2,7 +2,6 @@
 
 mod cache;
 
-use crate::read::{Row, rows};
 use catalog::{Catalog, Shard, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream;
@@ -125,20 +124,18 @@ async fn sizes(
     condition: &str,
     scope: &[&str],
 ) -> Result<Vec<(TableName, TableSize)>, ShardError> {
-    let found = if conn.engine.is_native() {
-        rows(conn, &format!("SELECT {FIELDS} WHERE {condition}")).await?
-    } else {
-        let found = conn.ask_engine(EngineCommand::TableSizes, scope).await?;
-        found.into_iter().map(Row::of).collect()
-    };
-    let number = |text: String| text.parse().unwrap_or(0);
+    let sql = format!("SELECT {FIELDS} WHERE {condition}");
+    let found = conn
+        .system_rows(&sql, EngineCommand::TableSizes, scope)
+        .await?;
     let size = found.iter().map(|row| {
+        let text = |column: usize| row.get(column).cloned().unwrap_or_default();
         let size = TableSize {
-            rows: number(row.text(2)),
-            bytes: number(row.text(3)),
-            engine: row.text(4),
+            rows: text(2).parse().unwrap_or(0),
+            bytes: text(3).parse().unwrap_or(0),
+            engine: text(4),
         };
-        (TableName::new(row.text(0), row.text(1)), size)
+        (TableName::new(text(0), text(1)), size)
     });
     Ok(size.collect())
 }

@@ -9,6 +9,7 @@ use super::{AccountName, ManagementConn, account};
 use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use catalog::Capability;
 use std::time::Duration;
 use supervisor::Backoff;
 
@@ -58,29 +59,20 @@ impl ManagementConn {
     /// accounts then stay, locked, because a proxy without accounts counts as fenced.
     pub async fn drop_accounts(&mut self, names: &[AccountName]) -> Result<bool, ShardError> {
         for name in names {
-            if !self.has_grants() {
-                self.conn
-                    .ask_engine(EngineCommand::LockAccount, &[name.to_string()])
-                    .await?;
-                continue;
-            }
             // The account may have been dropped concurrently.
             let sql = format!("ALTER USER IF EXISTS {} ACCOUNT LOCK", account(*name));
-            self.conn.run(&sql).await?;
+            self.conn
+                .run_system(&sql, EngineCommand::LockAccount, &[name.to_string()])
+                .await?;
         }
         if !self.kill_connections(names).await? {
             return Ok(false);
         }
         for name in names {
-            if self.has_grants() {
-                self.conn
-                    .run(&format!("DROP USER IF EXISTS {}", account(*name)))
-                    .await?;
-            } else {
-                self.conn
-                    .ask_engine(EngineCommand::DropAccount, &[name.to_string()])
-                    .await?;
-            }
+            let sql = format!("DROP USER IF EXISTS {}", account(*name));
+            self.conn
+                .run_system(&sql, EngineCommand::DropAccount, &[name.to_string()])
+                .await?;
         }
         Ok(true)
     }
@@ -89,6 +81,7 @@ impl ManagementConn {
         if names.is_empty() {
             return Ok(true);
         }
+        let names = Vec::from_iter(names.iter().map(AccountName::to_string));
         let list: Vec<_> = names.iter().map(|n| format!("'{n}'")).collect();
         let sql = format!(
             "SELECT ID FROM information_schema.PROCESSLIST WHERE USER IN ({})",
@@ -96,14 +89,11 @@ impl ManagementConn {
         );
         let mut retries = Backoff::fixed(KILL_PAUSE).attempts(KILL_ROUNDS);
         while retries.next_attempt().await {
-            let threads = if self.has_grants() {
-                self.column(&sql).await?
-            } else {
-                let names = Vec::from_iter(names.iter().map(AccountName::to_string));
-                self.conn
-                    .engine_values(EngineCommand::AccountThreads, &names)
-                    .await?
-            };
+            let threads = self
+                .conn
+                .system_rows(&sql, EngineCommand::AccountThreads, &names)
+                .await?
+                .concat();
             if threads.is_empty() {
                 return Ok(true);
             }
@@ -118,7 +108,7 @@ impl ManagementConn {
     /// if one has not ended yet.
     pub async fn kill_proxy_sessions(&mut self) -> Result<bool, ShardError> {
         let names = self.list().await?;
-        if names.is_empty() || !self.has_grants() {
+        if names.is_empty() || !self.conn.has(Capability::Grants) {
             return self.kill_connections(&names).await;
         }
         let list: Vec<_> = names.iter().map(|n| format!("'{n}'")).collect();

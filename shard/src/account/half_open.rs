@@ -6,6 +6,7 @@ use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
 use crate::open_threads;
+use catalog::Capability;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -107,7 +108,8 @@ pub struct HalfOpenSearch {
 impl HalfOpenSearch {
     /// Connects to the server. Returns `None` if the login is not an incarnation's account.
     pub async fn open(login: &Login) -> Result<Option<Self>, ShardError> {
-        let Some(own) = AccountName::read(&login.user).filter(|_| login.engine().is_native())
+        let Some(own) =
+            AccountName::read(&login.user).filter(|_| login.has(Capability::SystemTables))
         else {
             return Ok(None);
         };

@@ -3,7 +3,7 @@
 use super::{AccountId, AccountName, ManagementConn, account, pattern};
 use crate::error::ShardError;
 use catalog::Privilege::*;
-use catalog::{GrantLevel, Grants, PrivilegeSet};
+use catalog::{Capability, GrantLevel, Grants, PrivilegeSet};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
@@ -182,7 +182,7 @@ impl ManagementConn {
         database: &str,
         grants: &Grants,
     ) -> Result<(), ShardError> {
-        if !self.has_grants() || grantee.id.is_ddl() {
+        if !self.conn.has(Capability::Grants) || grantee.id.is_ddl() {
             return Ok(());
         }
         let roles = [false, true].map(|writes| InternalRole { database, writes });

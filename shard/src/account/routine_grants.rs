@@ -3,6 +3,7 @@
 
 use super::{AccountName, ManagementConn};
 use crate::error::ShardError;
+use catalog::Capability;
 use catalog::routine::{RoutineId, RoutineKind};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,7 @@ impl RoutineGrants {
 impl ManagementConn {
     /// Reads the server's routines and the grants on them.
     pub async fn routine_grants(&mut self) -> Result<RoutineGrants, ShardError> {
-        if !self.has_grants() {
+        if !self.conn.has(Capability::Grants) {
             return Ok(RoutineGrants::default());
         }
         let routines =

@@ -7,6 +7,7 @@ use crate::commands::xa::COMMIT_ROLE;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::login::Login;
+use catalog::Capability;
 use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
@@ -187,7 +188,7 @@ impl ManagementConn {
 
     /// Creates the role through which client accounts write commit decisions.
     pub async fn prepare_commit_role(&mut self) -> Result<(), ShardError> {
-        if !self.has_grants() {
+        if !self.conn.has(Capability::Grants) {
             return Ok(());
         }
         for sql in [
@@ -232,25 +233,17 @@ impl ServerConn {
     /// Acquires the internal named lock `what` of this shard within `wait_s` seconds, until the connection
     /// closes.
     pub async fn get_internal_lock(&mut self, what: &str, wait_s: u64) -> Result<bool, ShardError> {
-        if !self.engine.is_native() {
-            return Ok(self
-                .engine_number(EngineCommand::Lock, &[what, &wait_s.to_string()])
-                .await?
-                == 1);
-        }
         let sql = format!("SELECT GET_LOCK({}, {wait_s})", lock_name(what));
-        Ok(self.run(&sql).await?.number() == Some(1))
+        let response = self
+            .run_system(&sql, EngineCommand::Lock, &[what, &wait_s.to_string()])
+            .await?;
+        Ok(response.number() == Some(1))
     }
 
     /// Releases a lock of [`Self::get_internal_lock`].
     pub async fn release_internal_lock(&mut self, what: &str) -> Result<(), ShardError> {
-        if !self.engine.is_native() {
-            return self
-                .ask_engine(EngineCommand::Unlock, &[what])
-                .await
-                .map(drop);
-        }
-        self.run(&format!("DO RELEASE_LOCK({})", lock_name(what)))
+        let sql = format!("DO RELEASE_LOCK({})", lock_name(what));
+        self.run_system(&sql, EngineCommand::Unlock, &[what])
             .await
             .map(drop)
     }
@@ -260,15 +253,13 @@ impl ServerConn {
         &mut self,
         locks: &[String],
     ) -> Result<Vec<u64>, ShardError> {
-        let rows = if self.engine.is_native() {
-            let holders = locks
-                .iter()
-                .map(|what| format!("IS_USED_LOCK({})", lock_name(what)));
-            self.rows_of(&format!("SELECT {}", Vec::from_iter(holders).join(", ")))
-                .await?
-        } else {
-            self.ask_engine(EngineCommand::LockHolders, locks).await?
-        };
+        let holders = locks
+            .iter()
+            .map(|what| format!("IS_USED_LOCK({})", lock_name(what)));
+        let sql = format!("SELECT {}", Vec::from_iter(holders).join(", "));
+        let rows = self
+            .system_rows(&sql, EngineCommand::LockHolders, locks)
+            .await?;
         Ok(rows
             .iter()
             .flatten()

@@ -3,7 +3,7 @@
 use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use catalog::TableName;
+use catalog::{Capability, TableName};
 use std::collections::BTreeMap;
 
 /// The start of a statement that is read, in characters.
@@ -48,6 +48,14 @@ impl ServerConn {
         Ok(rows.into_iter().map(named).collect())
     }
 
+    /// Returns no rows through an adapter, where they would describe the dialect shard.
+    async fn diagnostic_rows(&mut self, sql: &str) -> Result<Vec<NamedRow>, ShardError> {
+        if !self.has(Capability::SystemTables) {
+            return Ok(Vec::new());
+        }
+        self.named_rows(sql).await
+    }
+
     /// Returns the process list rows of these threads, and of all threads that wait for a lock other than a
     /// row lock.
     pub async fn activity(&mut self, threads: &[u64]) -> Result<Vec<ThreadActivity>, ShardError> {
@@ -57,7 +65,7 @@ impl ServerConn {
              FROM information_schema.PROCESSLIST \
              WHERE ID IN (0{ids}) OR STATE LIKE 'Waiting for % lock' LIMIT 1000"
         );
-        let rows = if self.engine.is_native() {
+        let rows = if self.has(Capability::SystemTables) {
             self.run_internal(&sql).await?.text_rows()
         } else {
             Ok(self
@@ -91,7 +99,7 @@ impl ServerConn {
     /// Returns true if any transaction waits for a row lock. Unlike [`Self::lock_waits`], it does not keep
     /// InnoDB's cache of transactions stale.
     pub async fn has_row_lock_waits(&mut self) -> Result<bool, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             return Ok(!self.row_lock_waiters().await?.is_empty());
         }
         let sql = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
@@ -108,7 +116,7 @@ impl ServerConn {
     /// Returns the threads that wait for a row lock, as of the last call of [`Self::lock_waits`]. That omits
     /// waits whose blocker is unknown, such as all of them on MySQL without performance_schema.
     pub async fn row_lock_waiters(&mut self) -> Result<Vec<u64>, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             let waits = self.lock_waits().await?.unwrap_or_default();
             return Ok(waits.iter().map(|wait| wait.thread_id).collect());
         }
@@ -124,22 +132,19 @@ impl ServerConn {
     /// Returns the EXPLAIN rows of the statement that a thread of this connection's account is running; empty
     /// if the server has none, as for a prepared statement on MySQL. MariaDB 10.9 adds the column `r_rows`.
     pub async fn explain_thread(&mut self, thread: u32) -> Result<Vec<NamedRow>, ShardError> {
-        if !self.engine.is_native() {
-            return Ok(Vec::new());
-        }
         // On MariaDB the thread itself must reply, which it cannot do while it sleeps or waits.
         let show =
             |what| format!("SET STATEMENT max_statement_time = 0.3 FOR SHOW {what} FOR {thread}");
         let mut rows = if self.is_mariadb() {
-            self.named_rows(&show("ANALYZE")).await
+            self.diagnostic_rows(&show("ANALYZE")).await
         } else {
-            self.named_rows(&format!(
+            self.diagnostic_rows(&format!(
                 "EXPLAIN FORMAT=TRADITIONAL FOR CONNECTION {thread}"
             ))
             .await
         };
         if matches!(&rows, Err(ShardError::Server { err, .. }) if err.code == SYNTAX_ERROR) {
-            rows = self.named_rows(&show("EXPLAIN")).await;
+            rows = self.diagnostic_rows(&show("EXPLAIN")).await;
         }
         match rows {
             Err(ShardError::Server { .. }) => Ok(Vec::new()),
@@ -149,9 +154,6 @@ impl ServerConn {
 
     /// Returns true if MySQL reports that a thread's statement scans a table without an index.
     pub async fn scans_without_index(&mut self, thread: u32) -> Result<bool, ShardError> {
-        if !self.engine.is_native() {
-            return Ok(false);
-        }
         if self.is_mariadb() {
             return Ok(false);
         }
@@ -159,7 +161,7 @@ impl ServerConn {
             "SELECT 1 FROM performance_schema.events_statements_current \
              WHERE THREAD_ID = PS_THREAD_ID({thread}) AND NO_INDEX_USED > 0 AND END_EVENT_ID IS NULL"
         );
-        Ok(!self.named_rows(&sql).await?.is_empty())
+        Ok(!self.diagnostic_rows(&sql).await?.is_empty())
     }
 
     /// Returns the columns of each index of a table, in key order.
@@ -181,7 +183,7 @@ impl ServerConn {
 
     /// Returns the server's estimate of a table's rows.
     pub async fn estimated_rows(&mut self, table: &TableName) -> Result<u64, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             let size = self
                 .engine_values(EngineCommand::TableSizes, &[&table.database, &table.table])
                 .await?;
@@ -199,10 +201,7 @@ impl ServerConn {
 
     /// Returns the text of SHOW ENGINE INNODB STATUS, which contains literals.
     pub async fn innodb_status(&mut self) -> Result<String, ShardError> {
-        if !self.engine.is_native() {
-            return Ok(String::new());
-        }
-        let mut rows = self.named_rows("SHOW ENGINE INNODB STATUS").await?;
+        let mut rows = self.diagnostic_rows("SHOW ENGINE INNODB STATUS").await?;
         Ok(rows
             .pop()
             .and_then(|mut row| row.remove("Status"))

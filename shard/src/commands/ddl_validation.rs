@@ -4,7 +4,7 @@ use crate::Settings;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::SameName;
-use catalog::{Table, TableName};
+use catalog::{Capability, Table, TableName};
 use sql::ident::{quote_name, quote_names, quote_qualified};
 use sql::literal::quote_string;
 use std::rc::Rc;
@@ -158,7 +158,7 @@ impl ServerConn {
         table: &Table,
         bytes_max: u64,
     ) -> Result<bool, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::NativeSql) {
             return Ok(false);
         }
         let name = &table.name;

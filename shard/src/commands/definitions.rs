@@ -3,7 +3,7 @@
 use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use catalog::TableName;
+use catalog::{Capability, TableName};
 use sql::ident::quote_name;
 use sql::literal::{hex_utf8, quote_string};
 
@@ -100,7 +100,7 @@ impl ServerConn {
 
     /// Returns the next AUTO_INCREMENT value of a table. On MySQL the connection is not reused afterwards.
     pub async fn next_id(&mut self, table: &TableName, mariadb: bool) -> Result<u64, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             return Ok(self
                 .engine_number(EngineCommand::NextId, &[&table.database, &table.table])
                 .await?

@@ -2,6 +2,7 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use catalog::Capability;
 
 /// Used and free space of a file system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,7 +17,7 @@ impl ServerConn {
     /// Returns the disk space of the data directory, or `None` if it is unavailable: MariaDB needs a plugin,
     /// and MySQL has no equivalent.
     pub async fn disk_space(&mut self) -> Result<Option<DiskSpace>, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             return Ok(None);
         }
         let sql = "SELECT d.Used, d.Available FROM information_schema.DISKS d \

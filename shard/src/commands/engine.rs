@@ -1,7 +1,8 @@
 //! Internal requests to the adapter of a PostgreSQL shard, for which there is no MySQL statement.
 
-use crate::conn::{Effect, Section, ServerConn};
+use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
+use catalog::Capability;
 use wire::framer::Expect;
 use wire::packet::put_packet;
 
@@ -101,12 +102,46 @@ impl EngineCommand {
 }
 
 impl ServerConn {
+    /// Runs `sql` if the server has MySQL's system tables, and otherwise the adapter's equivalent `command`.
+    pub(crate) async fn run_system(
+        &mut self,
+        sql: &str,
+        command: EngineCommand,
+        arguments: &[impl AsRef<str>],
+    ) -> Result<ServerResponse, ShardError> {
+        if self.has(Capability::SystemTables) {
+            self.run(sql).await
+        } else {
+            self.engine_response(command, arguments).await
+        }
+    }
+
+    /// Returns the rows of a query on MySQL's system tables, or of the adapter's equivalent `command`.
+    pub async fn system_rows(
+        &mut self,
+        sql: &str,
+        command: EngineCommand,
+        arguments: &[impl AsRef<str>],
+    ) -> Result<Vec<Vec<String>>, ShardError> {
+        let response = self.run_system(sql, command, arguments).await?;
+        response.text_rows().map_err(|e| self.broken(e))
+    }
+
     /// Sends a command to the connection's adapter, and returns the rows of its response.
     pub async fn ask_engine(
         &mut self,
         command: EngineCommand,
         arguments: &[impl AsRef<str>],
     ) -> Result<Vec<Vec<String>>, ShardError> {
+        let response = self.engine_response(command, arguments).await?;
+        response.text_rows().map_err(|e| self.broken(e))
+    }
+
+    async fn engine_response(
+        &mut self,
+        command: EngineCommand,
+        arguments: &[impl AsRef<str>],
+    ) -> Result<ServerResponse, ShardError> {
         self.confirm().await?;
         let mut payload = vec![COM_ENGINE, command as u8];
         let mut packet = Vec::new();
@@ -117,9 +152,7 @@ impl ServerConn {
         put_packet(&mut packet, &mut 0, &payload);
         self.queue_raw(&packet);
         let response = self.read_response(Expect::Result).await?;
-        self.check_response(response)?
-            .text_rows()
-            .map_err(|e| self.broken(e))
+        self.check_response(response)
     }
 
     /// Like [`Self::ask_engine`], for a response with one column.
@@ -128,12 +161,7 @@ impl ServerConn {
         command: EngineCommand,
         arguments: &[impl AsRef<str>],
     ) -> Result<Vec<String>, ShardError> {
-        Ok(self
-            .ask_engine(command, arguments)
-            .await?
-            .into_iter()
-            .flatten()
-            .collect())
+        Ok(self.ask_engine(command, arguments).await?.concat())
     }
 
     /// Like [`Self::ask_engine`], for a response with one number; 0 if there is none.

@@ -2,6 +2,7 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use catalog::Capability;
 use sql::literal::quote_string;
 use std::collections::BTreeMap;
 
@@ -30,7 +31,7 @@ impl ServerConn {
         &mut self,
         wanted: &BTreeMap<String, String>,
     ) -> Result<(), ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             return Ok(());
         }
         for (name, value) in wanted {

@@ -2,7 +2,7 @@
 
 use crate::conn::{ServerConn, TextRow};
 use crate::error::ShardError;
-use catalog::{Sharding, Table};
+use catalog::{Capability, Sharding, Table};
 use sql::ident::quote_name;
 
 impl ServerConn {
@@ -18,7 +18,7 @@ impl ServerConn {
         let mut keys = table.definition.unique_keys.iter();
         let primary = keys.find(|key| key.name == "PRIMARY" && key.partial.is_empty());
         let order = match primary.and_then(|key| key.columns.first()) {
-            Some(first) if self.engine.is_native() => {
+            Some(first) if self.has(Capability::InnoDb) => {
                 format!(" ORDER BY {} DESC", quote_name(first))
             }
             _ => String::new(),

@@ -7,6 +7,7 @@ use super::transaction::{Begin, NextTransaction};
 use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use catalog::Capability;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -69,7 +70,7 @@ impl ServerConn {
         &mut self,
         waiters_max: usize,
     ) -> Result<Option<Vec<ServerLockWait>>, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::InnoDb) {
             let pairs = self
                 .ask_engine(EngineCommand::LockWaits, &[PAIRS_MAX.to_string()])
                 .await?;

@@ -5,6 +5,7 @@ use crate::conn::ServerResponse;
 use crate::error::ShardError;
 use crate::gtid::GtidSet;
 use crate::term::TermMarker;
+use catalog::Capability;
 use errors::AvailabilityError;
 use sql::Flavor;
 use sql::literal::quote_string;
@@ -25,7 +26,7 @@ impl ServerConn {
         } else {
             "IF(@@global.gtid_mode = 'ON', @@global.gtid_executed, '')"
         };
-        self.engine.has_binlog().then_some(expression)
+        self.has(Capability::Binlog).then_some(expression)
     }
 
     /// The part of another server's [`Self::logged_gtids`] that this one has not applied; empty if none.
@@ -47,7 +48,7 @@ impl ServerConn {
     /// Fails if `read_only` is on. The management account is exempt from that setting, and its writes on a
     /// demoted primary would be errant transactions.
     pub async fn require_writable(&mut self) -> Result<(), ShardError> {
-        let is_writable = if self.engine.is_native() {
+        let is_writable = if self.has(Capability::SystemTables) {
             ["0", "OFF"].contains(&&*self.global_variable("read_only").await?)
         } else {
             self.engine_status().await?.is_writable

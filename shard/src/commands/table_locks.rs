@@ -2,7 +2,7 @@
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use catalog::TableName;
+use catalog::{Capability, TableName};
 use sql::Flavor;
 use sql::ident::quote_qualified;
 
@@ -22,7 +22,8 @@ impl ServerConn {
     ) -> Result<(), ShardError> {
         // Under autocommit=0, InnoDB would also lock the lock table, which the undo triggers of all tables
         // use.
-        let prefix = if self.engine.is_native() && Flavor::from_version(&self.version).mariadb {
+        let prefix = if self.has(Capability::InnoDb) && Flavor::from_version(&self.version).mariadb
+        {
             "SET STATEMENT innodb_table_locks = 0 FOR "
         } else {
             ""
@@ -40,7 +41,7 @@ impl ServerConn {
 
     /// Returns true if another thread of this account is waiting for a table metadata lock.
     pub async fn waits_for_table(&mut self, thread_id: u32) -> Result<bool, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::InnoDb) {
             return Ok(self.row_lock_waiters().await?.contains(&thread_id.into()));
         }
         let sql = format!(

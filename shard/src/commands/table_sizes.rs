@@ -3,7 +3,7 @@
 use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
 use crate::conn::ServerConn;
 use crate::error::ShardError;
-use catalog::TableName;
+use catalog::{Capability, TableName};
 use sql::literal::quote_string_in;
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ impl ServerConn {
         query: SizeQuery<'_>,
         mode: sql::LexMode,
     ) -> Result<Vec<SizeRow>, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::SystemTables) {
             let sizes = self
                 .ask_engine(EngineCommand::TableSizes, NO_ARGUMENTS)
                 .await?;

@@ -2,6 +2,7 @@
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
+use catalog::Capability;
 use std::rc::Rc;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::framer::Expect;
@@ -198,7 +199,7 @@ impl ServerConn {
 
     /// Returns true if the connection's state allows [`Self::end_without_waiting`].
     pub fn can_end_without_waiting(&self) -> bool {
-        self.engine.is_native()
+        self.has(Capability::NativeSql)
             && self.in_transaction
             && matches!(self.begun, TransactionKind::Local | TransactionKind::Xa(_))
             && !self.dirty

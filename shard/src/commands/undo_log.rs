@@ -4,6 +4,7 @@
 use super::transaction::TransactionKind;
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
+use catalog::Capability;
 use std::rc::Rc;
 
 /// The assignment that stops undo logging.
@@ -72,7 +73,7 @@ impl ServerConn {
 
     /// Lists the hexadecimal ids of transactions with a provisional commit on this shard.
     pub async fn provisional_branches(&mut self) -> Result<Vec<String>, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::UndoLog) {
             return Ok(Vec::new());
         }
         let rows = self.run(LIST_PROVISIONAL).await?.text_rows();

@@ -5,6 +5,7 @@ use super::undo_log::LIST_PROVISIONAL;
 use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
+use catalog::Capability;
 use std::rc::Rc;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
@@ -54,15 +55,15 @@ impl ServerConn {
         next.read_only = begin.read_only.or(next.read_only);
         let next = Some(next).filter(|n| *n != NextTransaction::default());
         self.plan_transaction(next.as_ref(), None, &[]);
-        let is_adapted = !self.engine.is_native();
-        let snapshot = if is_adapted && begin.snapshot {
+        let is_native = self.has(Capability::NativeSql);
+        let snapshot = if begin.snapshot && !is_native {
             " WITH CONSISTENT SNAPSHOT"
         } else {
             ""
         };
         let start = format!("XA START {xid}{snapshot}");
         self.plan(Section::Transaction, &start, Effect::Branch(xid.clone()));
-        if begin.snapshot && !is_adapted {
+        if begin.snapshot && is_native {
             // The first plain SELECT creates the snapshot; DO and SET would lock what they read. The
             // session's max_join_size and sql_select_limit must not prevent the read.
             let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
@@ -141,7 +142,7 @@ impl ServerConn {
     pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
         self.unplan_all();
         let decision = self.decision_statement(gid, "committed");
-        if self.engine.is_native() {
+        if self.has(Capability::NativeSql) {
             self.plan_as_committer(Section::Request, &decision, None);
         } else {
             self.plan_statement(&decision);
@@ -185,7 +186,7 @@ impl ServerConn {
 
     /// Lists the prepared and the provisional branches in one round trip. The caller bounds the wait.
     pub async fn unfinished_branches(&mut self) -> Result<UnfinishedBranches, ShardError> {
-        if !self.engine.has_undo_log() {
+        if !self.has(Capability::UndoLog) {
             return Ok(UnfinishedBranches {
                 prepared: self.prepared_branches().await?,
                 provisional: Vec::new(),
@@ -237,7 +238,7 @@ impl ServerConn {
     /// Returns true if InnoDB has a transaction without a connection that is older than `age_s` seconds,
     /// whether or not XA RECOVER lists it. Returns false if the account lacks PROCESS.
     pub async fn has_detached_transaction(&mut self, age_s: u64) -> Result<bool, ShardError> {
-        if !self.engine.is_native() {
+        if !self.has(Capability::InnoDb) {
             return Ok(false);
         }
         // The table uses the server's system time zone, regardless of the session's.
@@ -276,7 +277,7 @@ impl ServerConn {
     }
 
     fn decision_statement(&self, gid: &str, state: &str) -> String {
-        if !self.engine.is_native() {
+        if !self.has(Capability::NativeSql) {
             // The adapter's own statement needs no privilege, and no session setting affects it.
             return format!("XA DECIDE '{gid}', '{state}'");
         }

@@ -5,7 +5,7 @@ use super::coordinator::{CutCoordinator, CutScope};
 use super::error::CutError;
 use super::membership::ProxyMembership;
 use crate::TransactionConfig;
-use catalog::{Catalog, ShardId};
+use catalog::{Capability, Catalog, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::MetaService;
 use peers::Peers;
@@ -81,7 +81,7 @@ impl PositionReader {
         let positions = self.read_at_cut(&scope, &mut conns).await;
         let (logged, exporting): (ShardConns, ShardConns) = conns
             .into_iter()
-            .partition(|(_, conn)| conn.engine.has_binlog());
+            .partition(|(_, conn)| conn.has(Capability::Binlog));
         self.cuts.conns.put_all(logged);
         let mut out = CutPositions::default();
         let mut exporting = exporting;
@@ -118,7 +118,7 @@ impl PositionReader {
 /// Returns all GTIDs that the server has logged; on MariaDB, the last one of each domain and server id.
 /// Without a binlog, exports a snapshot and returns its name.
 async fn position(conn: &mut ServerConn) -> Result<String, ShardError> {
-    if !conn.engine.has_binlog() {
+    if !conn.has(Capability::Binlog) {
         return Ok(conn
             .engine_values(EngineCommand::ExportSnapshot, NO_ARGUMENTS)
             .await?

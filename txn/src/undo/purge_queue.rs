@@ -6,7 +6,7 @@ use super::driver::{self, connect};
 use super::setup::has_undo_tables;
 use super::{lock_bypass, lock_records, retention};
 use crate::Gid;
-use catalog::{ShardId, TableName};
+use catalog::{Capability, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream::{self, FuturesUnordered};
 use meta_client::MetaService;
@@ -188,7 +188,7 @@ impl PurgeQueue {
             let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
             let sweeps = handles
                 .iter()
-                .filter(|(_, h)| h.login.engine().has_undo_log() && !h.health.is_down())
+                .filter(|(_, h)| h.login.has(Capability::UndoLog) && !h.health.is_down())
                 .map(|(name, h)| async move {
                     (name, sweep(h.privileged_login(), is_due, flushes).await)
                 });

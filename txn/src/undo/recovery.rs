@@ -4,7 +4,7 @@ use super::driver::{self, PendingUndo, UndoConnection};
 use super::{ConflictPolicy, UndoOutcome};
 use crate::decision::Decision;
 use crate::{Gid, Xid};
-use catalog::ShardId;
+use catalog::{Capability, ShardId};
 use shard::{Login, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ pub(crate) type Found = (Xid, Option<String>);
 
 /// Lists the provisional branches of a shard.
 pub(crate) async fn list(conn: &mut ServerConn, shard: ShardId) -> Result<Vec<Found>, ShardError> {
-    if !conn.engine.has_undo_log() {
+    if !conn.has(Capability::UndoLog) {
         return Ok(Vec::new());
     }
     let sql = "SELECT HEX(gid), COALESCE(obstacle, '') FROM shardwright_sys.provisional";

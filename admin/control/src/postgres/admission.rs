@@ -116,12 +116,9 @@ async fn check_cluster(cluster: &Cluster, catalog: &Catalog) -> Result<(), Strin
             .await
             .map_err(|e| e.to_string())?;
         unfit.extend(
-            schema::postgres::check_definition(
-                &table.name,
-                schema::show_create::table_body(&create),
-            )
-            .err()
-            .map(|why| format!("{}: {why}", table.name)),
+            schema::adapted_definition(&table.name, schema::show_create::table_body(&create))
+                .err()
+                .map(|why| format!("{}: {why}", table.name)),
         );
     }
     if unfit.is_empty() {

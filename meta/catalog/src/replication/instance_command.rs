@@ -1,6 +1,7 @@
 //! What operators ask of a shard's replica set.
 
 use super::{FailoverMode, PrimaryChange, PrimaryChangeKind, PrimaryChangePhase, invalid};
+use crate::engine::Capability;
 use crate::shard::{Instance, InstanceId, InstanceState, Role, Shard};
 use crate::{Catalog, JobId, Rejected};
 use serde::{Deserialize, Serialize};
@@ -113,7 +114,7 @@ impl Catalog {
             | InstanceCommand::SetZone { instance, .. } => self.find_instance(instance)?,
         };
         let mut shard = self.shard_mut(id)?.clone();
-        if !shard.engine().has_binlog() {
+        if !shard.has(Capability::Binlog) {
             let why =
                 "replicates by itself: list its standbys in shardctl shard add --engine postgres";
             return Err(Rejected::Invalid(format!(

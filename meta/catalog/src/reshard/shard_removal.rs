@@ -3,6 +3,7 @@
 use super::{Goal, NewReshard, ReshardLimits, ReshardPhase, TableMove};
 use crate::JobId;
 use crate::command::Rejected;
+use crate::engine::Capability;
 use crate::model::{Catalog, Placement, ShardId, Table, TableName};
 use crate::shard::Shard;
 
@@ -87,7 +88,10 @@ impl Catalog {
     /// none. They receive new tables and statements that any shard can run.
     pub fn open_shards(&self) -> impl Iterator<Item = ShardId> + Clone {
         let is_open = |s: &Shard| !s.disabled && !self.is_leaving(s.id);
-        let native = self.shards.values().filter(|s| s.engine().is_native());
+        let native = self
+            .shards
+            .values()
+            .filter(|s| s.has(Capability::NativeSql));
         let any = native.clone().any(is_open);
         let open = native.filter(move |s| !any || is_open(s));
         open.map(|s| s.id)
@@ -95,7 +99,7 @@ impl Catalog {
 
     pub(super) fn check_removable(&self, shard: ShardId) -> Result<(), Rejected> {
         let name = self.shard_name(shard);
-        if self.is_adapted(&Placement::Reference)
+        if !self.placement_has(&Placement::Reference, Capability::NativeSql)
             && self.dialect_shard().is_some_and(|s| s.id == shard)
         {
             return Err(invalid(format!(

@@ -3,7 +3,7 @@
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::session::{ExecError, ExecResult, Session};
-use catalog::{Command, ShardId};
+use catalog::{Capability, Command, ShardId};
 use errors::AdminError;
 use shard::ShardError;
 use sql::set::{Assignment, SetTarget, SetValueKind};
@@ -76,7 +76,8 @@ pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>
         }
     }
     let mut executor = DdlExecutor::of(session);
-    let (first, others) = match run.catalog.native_shards().split_first() {
+    let shards = run.catalog.shards_with(Capability::SystemTables);
+    let (first, others) = match shards.split_first() {
         Some((first, others)) => (*first, others.to_vec()),
         None => return Err(router::plan::no_shards().into()),
     };

@@ -9,7 +9,7 @@ use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::ddl_state::OnlineDdlMode;
 use catalog::reshard::NewReshard;
-use catalog::{JobId, JobKind, Rejected, SameName, ShardId, Table, TableDefinition};
+use catalog::{Capability, JobId, JobKind, Rejected, SameName, ShardId, Table, TableDefinition};
 use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::MetaError;
@@ -150,7 +150,7 @@ impl DdlExecutor<'_> {
             AlterMethod::Small
         });
         let has_undo_logs = is_set_up_ahead(&catalog, self.worker.flavor.get());
-        let is_adapted = catalog.is_adapted(&table.placement);
+        let is_adapted = !catalog.placement_has(&table.placement, Capability::NativeSql);
         if !(must_stay_online || has_undo_logs || is_adapted) || !self.client.ddl.changed.is_empty()
         {
             return request.without_rebuild("it has already changed another table", unknown);
@@ -169,7 +169,7 @@ impl DdlExecutor<'_> {
                 return request.without_rebuild(&format!("a trial run failed: {error}"), unknown);
             }
         };
-        if is_adapted && let Err(error) = self.validate_on_postgres(request, &probed).await {
+        if is_adapted && let Err(error) = self.validate_on_adapters(request, &probed).await {
             lock.release().await;
             return Err(error);
         }
@@ -198,14 +198,14 @@ impl DdlExecutor<'_> {
 
     /// Checks that PostgreSQL can hold the new definition. Its shards come last, so a statement that the rows
     /// may not fit is tried there first, unless the other shards could revert it.
-    async fn validate_on_postgres(
+    async fn validate_on_adapters(
         &self,
         request: AlterRequest<'_>,
         probed: &ProbedAlter,
     ) -> Result<(), ExecError> {
         let name = &request.table.name;
         let catalog = self.worker.catalog();
-        schema::postgres::check_definition(name, &probed.create)?;
+        schema::adapted_definition(name, &probed.create).map_err(errors::ClientError::from)?;
         if is_revertible(request.actions, request.run) || !can_fail(request, probed) {
             return Ok(());
         }
@@ -218,7 +218,7 @@ impl DdlExecutor<'_> {
         for shard in self
             .shards_of(request.table)
             .into_iter()
-            .filter(|shard| !catalog.is_native(*shard))
+            .filter(|shard| !catalog.shard_has(*shard, Capability::NativeSql))
         {
             let trial = async {
                 let mut conn = self.connect_for_ddl(&self.ddl_login(shard)?).await?;

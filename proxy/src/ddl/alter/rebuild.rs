@@ -9,7 +9,7 @@ use crate::session::ddl_state::OnlineDdlMode;
 use crate::session::{ExecError, packet_of};
 use catalog::job_history::JobOutcome;
 use catalog::reshard::{Goal, NewReshard, ReshardStep};
-use catalog::{Catalog, Command, JobId, Reshard, Table, TableName};
+use catalog::{Capability, Catalog, Command, JobId, Reshard, Table, TableName};
 use errors::DdlError;
 use rebalance::planning::rebuild::{RebuildRequest, plan_rebuild};
 use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
@@ -61,7 +61,7 @@ impl DdlExecutor<'_> {
     ) -> Result<Result<NewReshard, String>, ExecError> {
         let table = request.table;
         let catalog = self.worker.catalog();
-        if catalog.is_adapted(&table.placement) {
+        if !catalog.placement_has(&table.placement, Capability::Binlog) {
             return Ok(Err("tables on PostgreSQL are altered in place".to_string()));
         }
         if let Some(lock @ ("SHARED" | "EXCLUSIVE")) = request.clauses.lock {

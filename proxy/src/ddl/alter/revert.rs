@@ -7,7 +7,7 @@ use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::{CancelOn, ShardResponse};
 use crate::exec::Run;
 use crate::session::ExecError;
-use catalog::{ShardId, ShardProgress, TableName};
+use catalog::{Capability, ShardId, ShardProgress, TableName};
 use futures_util::future::join_all;
 use router::parse::tokens::is_word;
 use router::plan::ddl::text::alter_table;
@@ -138,7 +138,11 @@ impl DdlExecutor<'_> {
             |e: &ShardError| matches!(e, ShardError::Server { err, .. } if is_data_error(err));
         let has_responded = |(shard, p): &(ShardId, ShardProgress)| {
             matches!(p, ShardProgress::Done | ShardProgress::Failed(_))
-                || *p == ShardProgress::Pending && !self.worker.catalog().is_native(*shard)
+                || *p == ShardProgress::Pending
+                    && !self
+                        .worker
+                        .catalog()
+                        .shard_has(*shard, Capability::NativeSql)
         };
         let settings = &self.client.settings.all;
         let sees_warnings = ["max_error_count", "sql_notes"]

@@ -7,7 +7,7 @@ use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
 use crate::session::settings::is_on;
-use catalog::{SameName, ShardId, Table, TableName};
+use catalog::{Capability, SameName, ShardId, Table, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
 use router::parse::tokens::is_word;
@@ -137,11 +137,9 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         // PostgreSQL cannot go first. If it fails, the other shards are reverted.
-        let shards = Vec::from_iter(
-            job.pending()
-                .into_iter()
-                .filter(|shard| self.worker.catalog().is_native(*shard)),
-        );
+        let catalog = self.worker.catalog();
+        let mut shards = job.pending();
+        shards.retain(|shard| catalog.shard_has(*shard, Capability::NativeSql));
         // This would wait for the session's own locks.
         if job.pending().len() < 2 || self.is_under_locks() {
             return Ok(());

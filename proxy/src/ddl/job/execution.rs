@@ -9,7 +9,7 @@ use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Placement;
 use catalog::job::Effect;
-use catalog::{Catalog, Command, JobKind, ShardId, ShardProgress, TableName};
+use catalog::{Capability, Catalog, Command, JobKind, ShardId, ShardProgress, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::Precondition;
@@ -143,7 +143,12 @@ impl DdlExecutor<'_> {
                 continue;
             }
             // PostgreSQL copies the dialect shard's definition, which must have been changed.
-            if !job.failures.is_empty() && !self.worker.catalog().is_native(job.shards[i].0) {
+            if !job.failures.is_empty()
+                && !self
+                    .worker
+                    .catalog()
+                    .shard_has(job.shards[i].0, Capability::NativeSql)
+            {
                 break;
             }
             let begun = job.has_begun();
@@ -208,9 +213,10 @@ impl DdlExecutor<'_> {
         }
         let rest = job.shards.iter().enumerate().skip(from);
         let catalog = self.worker.catalog();
-        let engine = catalog.engine_of(job.shards[from].0);
+        let is_native = |shard| catalog.shard_has(shard, Capability::NativeSql);
+        let starts_native = is_native(job.shards[from].0);
         let rest = rest.filter(|(_, (shard, progress))| {
-            *progress != ShardProgress::Done && catalog.engine_of(*shard) == engine
+            *progress != ShardProgress::Done && is_native(*shard) == starts_native
         });
         let mut logins = Vec::new();
         for (i, (shard, _)) in rest {

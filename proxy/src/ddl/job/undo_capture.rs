@@ -4,8 +4,8 @@ use super::catalog_refresh::child_tables;
 use super::progress::ActiveJob;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
-use catalog::TableName;
 use catalog::job::AlterStage;
+use catalog::{Capability, TableName};
 use errors::DdlError;
 use futures_util::future::join_all;
 use shard::{ConnClass, ServerConn, ShardError};
@@ -54,7 +54,7 @@ impl DdlExecutor<'_> {
         let outdated = &mut self.client.ddl.outdated_undo_logs;
         outdated.extend(tables.iter().copied().cloned());
         let shards = job.shards.iter().map(|(shard, _)| *shard);
-        let shards = shards.filter(|shard| catalog.engine_of(*shard).has_undo_log());
+        let shards = shards.filter(|shard| catalog.shard_has(*shard, Capability::UndoLog));
         let shards = Vec::from_iter(shards.map(|shard| catalog.shard_name(shard)));
         let attempts = shards
             .iter()

@@ -6,7 +6,7 @@ use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
 use crate::session::ExecError;
 use catalog::job::Effect;
-use catalog::{Placement, ShardId, Table, TableName};
+use catalog::{Capability, Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameList};
 use futures_util::future::join_all;
 use router::analyze::views::views_naming;
@@ -100,7 +100,7 @@ impl DdlExecutor<'_> {
         let catalog = self.worker.catalog();
         let flavor = self.worker.flavor.get();
         let views = views_naming(&catalog, name);
-        let shards = catalog.native_shards();
+        let shards = catalog.shards_with(Capability::StoredObjects);
         for used in views.iter().map(|view| &view.name).chain([name]) {
             let matters = |object: &StoredObject| match rows {
                 _ if object.kind == "view" => false,
@@ -122,13 +122,10 @@ impl DdlExecutor<'_> {
         shards: &[ShardId],
         matters: &dyn Fn(&StoredObject) -> bool,
     ) -> Result<(), ExecError> {
-        let scope = SearchScope::from_catalog(&self.worker.catalog(), name);
-        let shards = Vec::from_iter(
-            shards
-                .iter()
-                .copied()
-                .filter(|shard| self.worker.catalog().is_native(*shard)),
-        );
+        let catalog = self.worker.catalog();
+        let scope = SearchScope::from_catalog(&catalog, name);
+        let mut shards = shards.to_vec();
+        shards.retain(|shard| catalog.shard_has(*shard, Capability::StoredObjects));
         let queries = shards
             .iter()
             .map(|s| self.dependents_on(*s, name, spread, &scope));

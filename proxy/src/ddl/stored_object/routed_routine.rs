@@ -9,7 +9,7 @@ use crate::exec::Run;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::routine::{RoutineDefinition, RoutineId, StoredRoutine};
-use catalog::{Catalog, Command, ShardId, TableName};
+use catalog::{Capability, Catalog, Command, ShardId, TableName};
 use errors::DdlError;
 use router::analyze::routine::{
     RoutineObstacle, calls, has_dynamic_sql, is_called, kind_of, routing,
@@ -145,7 +145,11 @@ impl DdlExecutor<'_> {
             Err(_) if names_placeholder_view(&catalog, id, run) => true,
             Err(why) => return Err(why.refusal(id).into()),
         };
-        for shard in catalog.native_shards().into_iter().filter(|_| needs_proxy) {
+        for shard in catalog
+            .shards_with(Capability::StoredObjects)
+            .into_iter()
+            .filter(|_| needs_proxy)
+        {
             let callers = sync.callers(shard, id).await?;
             sync.add_dependents(shard, callers).await?;
         }

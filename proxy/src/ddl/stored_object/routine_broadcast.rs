@@ -5,8 +5,8 @@ use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::session::ExecError;
-use catalog::ShardId;
 use catalog::routine::RoutineKind;
+use catalog::{Capability, ShardId};
 use futures_util::future::join_all;
 use router::analyze::routine::kind_of;
 use router::parse::tokens::is_word;
@@ -63,7 +63,7 @@ impl DdlExecutor<'_> {
         let database = database.map(str::to_string);
         let name = name.name.clone();
         let drop = kind.drop_if_exists(&ObjectName { database, name }.quoted());
-        let mut shards = self.worker.catalog().native_shards();
+        let mut shards = self.worker.catalog().shards_with(Capability::StoredObjects);
         shards.retain(|s| *s != default_shard);
         if uses_tables && verb != RoutineOperation::AlterOrDrop {
             return Ok(self.drop_routine_on(&shards, &drop).await?);

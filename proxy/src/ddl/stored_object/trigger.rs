@@ -5,11 +5,12 @@ use crate::ddl::{DdlExecutor, DefinerMode, send_ok};
 use crate::exec::Run;
 use crate::exec::transaction::control;
 use crate::session::{ExecError, ExecResult, Session};
-use catalog::{Placement, ShardId, Table, TableName};
+use catalog::{Capability, Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
 use futures_util::future::join_all;
 use router::plan::ddl::check::check_routine;
 use router::plan::ddl::text::SchemaObject;
+use router::plan::engine_limits::TableFeature;
 use schema::{global_index, side_effects, trigger};
 use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
@@ -42,11 +43,10 @@ pub(crate) async fn run(
     }
     // The table named in CREATE TRIGGER comes last.
     let table = executor.find(&tables.pop()?)?;
-    if head.is_some() && run.catalog.is_adapted(&table.placement) {
-        return Some(Err(errors::PostgresError::NotOnPostgres {
-            what: "triggers".to_string(),
-        }
-        .into()));
+    if head.is_some()
+        && let Err(refusal) = TableFeature::Triggers.require(run.catalog, &table.placement)
+    {
+        return Some(Err(refusal.into()));
     }
     if !matches!(
         table.placement,
@@ -164,7 +164,7 @@ impl DdlExecutor<'_> {
         }
         let name = self.full_name(name)?;
         let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
-        let mut shards = run.catalog.native_shards();
+        let mut shards = run.catalog.shards_with(Capability::StoredObjects);
         shards.retain(|s| *s != default_shard);
         let managers = Vec::from_iter(shards.iter().filter_map(|s| self.management_login(*s)));
         let drops = managers

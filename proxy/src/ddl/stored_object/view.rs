@@ -6,7 +6,9 @@ use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::Effect;
-use catalog::{Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName};
+use catalog::{
+    Capability, Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
+};
 use errors::{DdlError, ErrorClass, NameError};
 use futures_util::future::join_all;
 use meta_client::MetaError;
@@ -169,7 +171,8 @@ impl DdlExecutor<'_> {
         };
         // PostgreSQL has no views of the cluster, so the dialect shard computes this one by a gather.
         let is_adapted = |t: &Arc<Table>| {
-            t.placement != Placement::Reference && catalog.is_adapted(&t.placement)
+            t.placement != Placement::Reference
+                && !catalog.placement_has(&t.placement, Capability::StoredObjects)
         };
         match names.common_placement() {
             _ if names.tables.iter().any(is_adapted) => {
@@ -197,7 +200,9 @@ impl DdlExecutor<'_> {
         };
         let rows = ViewRows::of(ctx, super::definer::query_of_view(query, run))?;
         let shards = match rows {
-            ViewRows::Sharded(_) | ViewRows::Reference => catalog.native_shards(),
+            ViewRows::Sharded(_) | ViewRows::Reference => {
+                catalog.shards_with(Capability::StoredObjects)
+            }
             // The view can only be created on a server that has all its tables.
             ViewRows::Gathered => {
                 vec![shard_of_unsharded_tables(&catalog, &names)?.unwrap_or(default_shard)]

@@ -8,7 +8,7 @@ use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::DdlPhase;
-use catalog::{Change as Proposal, Placement, ShardId, Table, TableId, TableName};
+use catalog::{Capability, Change as Proposal, Placement, ShardId, Table, TableId, TableName};
 use errors::{DdlError, InsertError};
 use futures_util::future::try_join_all;
 use meta_client::MetaError;
@@ -111,7 +111,9 @@ impl DdlExecutor<'_> {
     fn restartable(&self, name: &TableName) -> Option<Arc<Table>> {
         let catalog = self.worker.catalog();
         self.find(name).filter(|table| {
-            uses_sequence(table) && !catalog.is_adapted(&table.placement) && !self.is_under_locks()
+            uses_sequence(table)
+                && catalog.placement_has(&table.placement, Capability::InnoDb)
+                && !self.is_under_locks()
         })
     }
 

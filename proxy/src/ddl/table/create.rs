@@ -8,12 +8,13 @@ use crate::worker::partition_maintenance::utc_now;
 use catalog::global_index::IndexState;
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, Table, TableDefinition, TableId, TableName};
-use errors::{AvailabilityError, ClientError, DdlError, PostgresError, RuleObstacle};
+use errors::{AvailabilityError, ClientError, DdlError, RuleObstacle};
 use futures_util::future::try_join_all;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::{check_definition, check_replaced};
 use router::plan::ddl::steps::{JobStep, shards_by};
 use router::plan::ddl::text::SchemaObject;
+use router::plan::engine_limits::TableFeature;
 use schema::dependents::TableDistribution;
 use schema::global_index::check_indexed_keys;
 use schema::partition::interval;
@@ -345,11 +346,7 @@ impl DdlExecutor<'_> {
             let what = "CREATE TABLE ... SELECT";
             return Err(DdlError::InformationSchemaInDdl { what }.into());
         }
-        if !catalog.is_native(default_shard) {
-            // The rows would end up on the dialect shard.
-            let what = "this form of CREATE TABLE ... SELECT (use INSERT ... SELECT)".to_string();
-            return Err(ClientError::from(PostgresError::NotOnPostgres { what }).into());
-        }
+        TableFeature::ForwardedCreateSelect.require(&catalog, &Placement::Single(default_shard))?;
         match names.common_placement() {
             CommonPlacement::NoTables | CommonPlacement::Reference => Ok(()),
             CommonPlacement::OneShard(s) if s == default_shard => Ok(()),

@@ -11,7 +11,7 @@ use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
-use catalog::{ShardId, TableName};
+use catalog::{Capability, ShardId, TableName};
 use errors::DdlError;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::parse::tokens::is_word;
@@ -148,7 +148,9 @@ pub(crate) fn is_single_shard(
         CommonPlacement::OneShard(shard) => Some(shard) == target,
         _ => false,
     };
-    is_local && !has_rule && target.is_none_or(|shard| run.catalog.is_native(shard))
+    is_local
+        && !has_rule
+        && target.is_none_or(|shard| run.catalog.shard_has(shard, Capability::NativeSql))
 }
 
 /// Like [`run`], for a temporary table, which lives on the session's connection to shard `owner`.

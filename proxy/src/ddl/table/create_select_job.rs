@@ -12,7 +12,7 @@ use crate::session::ddl_state::DdlConflict;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::global_index::IndexState;
 use catalog::job::Effect;
-use catalog::{Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
+use catalog::{Capability, Command, JobId, JobKind, Placement, ShardProgress, Table, TableId};
 use errors::{ClientError, DdlError};
 use router::analyze::create_select::{filling, is_filling};
 use router::plan::ddl::text::SchemaObject;
@@ -194,8 +194,10 @@ impl PendingTable {
         let mut executor = DdlExecutor::of(session);
         let now = executor.worker.shared.meta.watch().borrow().clone();
         let has_it = |id| self.job.shards.iter().any(|(shard, _)| shard == id);
-        let needs_it =
-            |id: &&_| now.is_native(**id) || self.table.placement == Placement::Reference;
+        let needs_it = |id: &&_| {
+            now.shard_has(**id, Capability::NativeSql)
+                || self.table.placement == Placement::Reference
+        };
         let mut all = now.shards.keys().chain(now.joining.keys()).filter(needs_it);
         if !matches!(self.table.placement, Placement::Single(_)) && !all.all(has_it) {
             // A shard was added in the meantime and does not have the table.

@@ -12,6 +12,7 @@ use errors::{ClientError, DdlError};
 use router::analyze::create_select::is_unfilled;
 use router::analyze::scope::is_system_schema;
 use router::plan::ddl::table_maintenance::TableList;
+use router::plan::engine_limits::TableFeature;
 use sql::ObjectName;
 use std::collections::BTreeSet;
 use wire::column::ResultColumn;
@@ -23,8 +24,6 @@ type Row = Vec<Option<String>>;
 struct TableResult {
     shards: Vec<ShardId>,
     is_sharded: bool,
-    /// True if some of its rows are only on PostgreSQL.
-    is_adapted: bool,
     /// The result rows for this table, merged from the shards so far.
     rows: Vec<Row>,
 }
@@ -49,9 +48,11 @@ pub(crate) async fn run(session: &mut Session, names: &[ObjectName], run: Run<'_
         _ => locate_table(session, name, run),
     });
     let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
-    if checksum && tables.iter().any(|t| t.is_adapted) {
-        let what = "table checksums".to_string();
-        return Err(errors::PostgresError::NotOnPostgres { what }.into());
+    if checksum {
+        let executor = DdlExecutor::of(session);
+        for (_, table) in names.iter().filter_map(|name| executor.table(name).ok()) {
+            TableFeature::Checksum.require(run.catalog, &table.placement)?;
+        }
     }
     let shards = BTreeSet::from_iter(tables.iter().flat_map(|t| t.shards.clone()));
     let same_shards = tables.iter().all(|t| t.shards.len() == shards.len());
@@ -104,7 +105,6 @@ impl TableResult {
         Self {
             shards: Vec::new(),
             is_sharded: false,
-            is_adapted: false,
             rows: vec![vec![Some(format!("{database}.{}", name.name)), None]],
         }
     }
@@ -162,9 +162,6 @@ fn locate_table(
 ) -> Result<TableResult, ExecError> {
     let executor = DdlExecutor::of(session);
     let found = executor.table(name);
-    let is_adapted = found.as_ref().is_ok_and(|(_, t)| {
-        t.placement != catalog::Placement::Reference && run.catalog.is_adapted(&t.placement)
-    });
     let (shards, is_sharded) = match found {
         Ok((_, table)) => (executor.shards_of(&table), table.sharding().is_some()),
         Err(_) => (vec![default_shard(session, run.catalog)?], false),
@@ -172,7 +169,6 @@ fn locate_table(
     Ok(TableResult {
         shards,
         is_sharded,
-        is_adapted,
         rows: Vec::new(),
     })
 }

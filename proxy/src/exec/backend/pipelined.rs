@@ -8,7 +8,7 @@ use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::replica_cache::ReadReplica;
-use catalog::{GrantLevel, Grants, Privilege, ShardId};
+use catalog::{Capability, GrantLevel, Grants, Privilege, ShardId};
 use router::{Access, QueryPlan};
 use shard::account::AccountId;
 use shard::pipeline::{SlotEnd, SlotEvent};
@@ -40,7 +40,7 @@ pub(crate) fn pipeline(
         || !alone
         || running.is_some_and(|r| r.added_warnings > 0)
         || query.access != Access::Read
-        || !run.catalog.is_native(shard)
+        || !run.catalog.shard_has(shard, Capability::NativeSql)
         || !run.plan.flags.is_shareable()
         || run
             .bound

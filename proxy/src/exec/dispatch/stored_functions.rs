@@ -6,7 +6,7 @@
 use crate::cached_plan::CachedPlan;
 use crate::exec::{Run, new_plan};
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, TableName};
+use catalog::{Capability, Catalog, TableName};
 use errors::ErrorClass;
 use router::analyze::stored_function::{StoredFunction, called};
 use router::parse::statement_flags::StoredCalls;
@@ -87,7 +87,7 @@ async fn load_routine(
 ) -> Result<Option<StoredFunction>, ExecError> {
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
-    for shard in catalog.native_shards() {
+    for shard in catalog.shards_with(Capability::StoredObjects) {
         let mut lease = session.worker.own_lease(shard).await?;
         let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);

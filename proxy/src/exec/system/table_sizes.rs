@@ -3,7 +3,7 @@
 
 use crate::exec::backend::side_connections::run_on_shard;
 use crate::session::{ExecError, Session};
-use catalog::{Catalog, Placement, ShardId, TableName};
+use catalog::{Capability, Catalog, Placement, ShardId, TableName};
 use futures_util::future::try_join_all;
 use router::analyze::system_tables::table_sizes::{
     SIZE_COLUMNS, SizedObject, TotalSizes, partition_expression,
@@ -30,7 +30,9 @@ pub(crate) async fn totals(
         .map(|t| &t.placement)
     {
         Some(Placement::Sharded(sharding)) => sharding.shards(),
-        Some(Placement::Single(shard)) if !catalog.is_native(*shard) => std::slice::from_ref(shard),
+        Some(Placement::Single(shard)) if !catalog.shard_has(*shard, Capability::SystemTables) => {
+            std::slice::from_ref(shard)
+        }
         _ => &[],
     };
     let sharded = Vec::from_iter(tables.iter().filter(|t| !shards_of(t).is_empty()));

@@ -5,10 +5,11 @@ use super::commit::commit_all;
 use crate::exec::backend::leased;
 use crate::exec::{Run, default_shard};
 use crate::session::{ExecError, ExecResult, Session};
-use catalog::{Placement, ShardId, TableName};
+use catalog::{Capability, Placement, ShardId, TableName};
 use errors::NameError;
 use futures_util::future::join_all;
 use router::Refusal;
+use router::plan::engine_limits::TableFeature;
 use shard::account::AccountId;
 use sql::lock_tables::{LockTables, LockedTable};
 use std::collections::{BTreeMap, BTreeSet};
@@ -97,16 +98,14 @@ fn shards_of(
     let database = database.or(session.client.database.name());
     let name = database.map(|d| TableName::new(d, table.table.name.clone()));
     let known = name.and_then(|n| run.catalog.tables.get(&n).cloned());
+    if let Some(table) = &known {
+        TableFeature::Locking.require(run.catalog, &table.placement)?;
+    }
     Ok(match known.map(|t| t.placement.clone()) {
-        // A writer of a reference table starts on the first shard, so its copies on PostgreSQL need no lock.
-        Some(placement)
-            if placement != Placement::Reference && run.catalog.is_adapted(&placement) =>
-        {
-            let what = "locking tables (dump with --single-transaction --skip-add-locks)".into();
-            return Err(errors::PostgresError::NotOnPostgres { what }.into());
-        }
         Some(Placement::Single(shard) | Placement::View(shard)) => vec![shard],
-        Some(Placement::Reference | Placement::Sharded(_)) => run.catalog.native_shards(),
+        Some(Placement::Reference | Placement::Sharded(_)) => {
+            run.catalog.shards_with(Capability::NativeSql)
+        }
         // A temporary table, or a missing table that the server will report.
         None => vec![default_shard(session, run.catalog)?],
     })

@@ -9,7 +9,7 @@ use crate::session::client_state::ClientState;
 use crate::session::exec_error::ExecError;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::worker::Worker;
-use catalog::ShardId;
+use catalog::{Capability, ShardId};
 use errors::TransactionError;
 use shard::BranchName;
 use std::rc::Rc;
@@ -89,7 +89,8 @@ impl Branches {
         let Some(gid) = gid.filter(|gid| gid.coordinator() != shard) else {
             return Ok(None);
         };
-        Ok(Some(if worker.catalog().engine_of(shard).has_undo_log() {
+        let has_undo_log = worker.catalog().shard_has(shard, Capability::UndoLog);
+        Ok(Some(if has_undo_log {
             BranchName::UndoLogged(gid.to_string().into())
         } else {
             BranchName::Xa(Xid { gid, shard }.to_string().into())

@@ -3,7 +3,7 @@
 use super::{PrivilegeCollector, targets};
 use crate::parse::tokens::INSERT_MODIFIERS;
 use catalog::Privilege::{Delete, Insert, Select, Update};
-use catalog::SameName;
+use catalog::{Capability, SameName};
 use sql::ident::name_of;
 use sql::{ObjectName, Op, TokenKind};
 
@@ -149,7 +149,12 @@ impl PrivilegeCollector<'_> {
         }
         if is_certain || is_possible || columns.is_empty() {
             // A PostgreSQL shard may run the write on a temporary table, where no server checks privileges.
-            let is_unchecked = table.is_some_and(|t| self.ctx.catalog.is_adapted(&t.placement));
+            let is_unchecked = table.is_some_and(|t| {
+                !self
+                    .ctx
+                    .catalog
+                    .placement_has(&t.placement, Capability::Grants)
+            });
             self.rows_of(Select, name, is_certain || is_unchecked);
         }
     }

@@ -15,7 +15,7 @@ use crate::analyze::table_references::referenced_tables;
 use crate::analyze::views::{is_cross_shard_view, needs_gather};
 use crate::parse::statement_flags::StatementFlags;
 use catalog::routine::{DefinerPrivileges, RoutineDefinition, RoutineId, StoredRoutine};
-use catalog::{Catalog, KeyType, Placement, ShardId, Table, TableName};
+use catalog::{Capability, Catalog, KeyType, Placement, ShardId, Table, TableName};
 use sql::cursor::Cursor;
 use sql::{Flavor, LexMode, Lexed, Token, TokenKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -375,8 +375,10 @@ impl RoutineRouting {
             .iter()
             .filter_map(|name| ctx.catalog.tables.get(name));
         let is_missing = |t: &&Arc<Table>| match t.placement {
-            Placement::Sharded(_) if ctx.catalog.is_adapted(&t.placement) => true,
-            Placement::Sharded(_) | Placement::Reference => false,
+            Placement::Sharded(_) => !ctx
+                .catalog
+                .placement_has(&t.placement, Capability::StoredObjects),
+            Placement::Reference => false,
             Placement::Single(_) | Placement::View(_) => !is_only_on(ctx.catalog, t, shard),
         };
         match tables.find(is_missing) {

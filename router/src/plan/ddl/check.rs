@@ -5,8 +5,9 @@ use crate::analyze::routine;
 use crate::parse::functions::{Effects, effects};
 use crate::parse::statement_flags::{StatementFlags, uses_sequences};
 use crate::parse::tokens::{is_any_word, is_word};
+use crate::plan::engine_limits::TableFeature;
 use catalog::{Catalog, Placement, ShardId, Table};
-use errors::{DdlError, PostgresError};
+use errors::DdlError;
 use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
@@ -93,15 +94,12 @@ pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
 /// Refuses a CREATE OR REPLACE on `shards` that would not reach the `old` table, or might replace only its
 /// definition on the dialect shard.
 pub fn check_replaced(catalog: &Catalog, old: &Table, shards: &[ShardId]) -> Result<(), Refusal> {
-    match old.placement {
-        Placement::Single(shard) if !catalog.is_native(shard) => {
-            let what = "CREATE OR REPLACE of an existing table (drop the table first)".to_string();
-            Err(PostgresError::NotOnPostgres { what }.into())
-        }
-        Placement::Single(shard) if !shards.contains(&shard) => {
+    if let Placement::Single(shard) = old.placement {
+        TableFeature::Replacement.require(catalog, &old.placement)?;
+        if !shards.contains(&shard) {
             let table = old.name.to_string();
-            Err(DdlError::ReplaceOnOtherShard { table }.into())
+            return Err(DdlError::ReplaceOnOtherShard { table }.into());
         }
-        _ => Ok(()),
     }
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! The steps of a DDL statement. Each step runs as one job, and the jobs run in sequence.
 
 use super::text::SchemaObject;
-use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use catalog::{Capability, Catalog, Placement, ShardId, Table, TableName};
 use sql::ident::quote_name;
 use sql::shard_by::{Rule, ShardBy};
 
@@ -19,7 +19,7 @@ pub struct JobStep {
 /// Every shard that has the table's definition.
 pub fn shards_of(catalog: &Catalog, table: &Table) -> Vec<ShardId> {
     let mut shards = catalog.shards_defining(&table.placement);
-    shards.retain(|shard| !table.is_view() || catalog.is_native(*shard));
+    shards.retain(|shard| !table.is_view() || catalog.shard_has(*shard, Capability::StoredObjects));
     shards
 }
 

@@ -4,8 +4,8 @@ use crate::analyze::Analysis;
 use crate::analyze::block::Block;
 use crate::parse::statement_flags::StatementFlags;
 use crate::plan::{Plan, PlannedStatement, Planner};
-use catalog::Table;
 use catalog::definition::Column;
+use catalog::{Capability, Table};
 use sql::ident::quote_qualified;
 use sql::insert::{Insert, InsertSource};
 use sql::splice::excerpt;
@@ -88,7 +88,10 @@ impl Planner<'_> {
             items.has_word(b"AVG") || tokens.iter().any(|t| t.kind == TokenKind::Op(Op::Slash));
         let is_exact = |table: &Table| {
             !table.is_view()
-                && !self.ctx.catalog.is_adapted(&table.placement)
+                && self
+                    .ctx
+                    .catalog
+                    .placement_has(&table.placement, Capability::NativeSql)
                 && !table
                     .definition
                     .columns

@@ -17,7 +17,7 @@ use crate::plan::select::lookup_join::LookupJoin;
 use crate::plan::select::sql_template::SqlTemplate;
 use crate::plan::{KeyedTable, Planner};
 use catalog::definition::Column;
-use catalog::{Placement, SameName, ShardId, Table};
+use catalog::{Capability, Placement, SameName, ShardId, Table};
 use sql::ident::quote_name;
 use sql::{Flavor, TokenKind};
 use sqlparser::ast::Expr;
@@ -140,9 +140,12 @@ impl Planner<'_> {
     fn can_split_write(self, analysis: &Analysis<'_>, block: &Block<'_>) -> bool {
         let flags = self.flags;
         let is_plain_table = |t: &Arc<Table>| {
-            !(t.is_view()
-                || t.definition.non_transactional
-                || self.ctx.catalog.is_adapted(&t.placement))
+            !t.is_view()
+                && !t.definition.non_transactional
+                && self
+                    .ctx
+                    .catalog
+                    .placement_has(&t.placement, Capability::InnoDb)
         };
         let has_effects =
             flags.writes_user_variables || flags.sets_last_insert_id || flags.named_locks;

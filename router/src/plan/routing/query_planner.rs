@@ -17,7 +17,7 @@ use crate::plan::dml::staged_write::writes_reference;
 use crate::plan::dml::view_dml::changed_through;
 use crate::plan::query_plan::{CrossShardPlan, ImpossibleConditions};
 use crate::plan::{Access, KeyedTable, Local, Plan, Planner, QueryPlan, Target, no_shards};
-use catalog::{Placement, ShardId, TableName};
+use catalog::{Capability, Placement, ShardId, TableName};
 use errors::{Cause, ErrorClass, Obstacle, ReadError};
 use sql::lexer::Token;
 use sql::parse::{ParseError, ParseHazard};
@@ -46,7 +46,7 @@ impl Planner<'_> {
         let plan = match (statement, common) {
             (Statement::Insert(Some(insert)), _) => insert::plan(self, insert)?,
             (Statement::Load(load), CommonPlacement::OneShard(s))
-                if !self.ctx.catalog.is_native(s) =>
+                if !self.ctx.catalog.shard_has(s, Capability::NativeSql) =>
             {
                 self.staged_load(load)?
             }

@@ -11,7 +11,7 @@ use crate::parse::tokens::{is_any_word, is_word};
 use crate::plan::utility::local;
 use crate::plan::{Access, ListPlan, Local, Plan, Planner, Target, no_shards};
 use catalog::user::VIRTUAL_DATABASE;
-use catalog::{Catalog, Placement, ShardId};
+use catalog::{Capability, Catalog, Placement, ShardId};
 use errors::{AdminError, ClientError, ReadError, SettingError};
 use sql::ident::name_of;
 use sql::show::Show;
@@ -197,7 +197,8 @@ impl Planner<'_> {
             let mut tables = catalog.tables.values();
             tables.any(|t| {
                 t.name.database == *d
-                    && (t.sharding().is_some() || catalog.is_adapted(&t.placement))
+                    && (t.sharding().is_some()
+                        || !catalog.placement_has(&t.placement, Capability::SystemTables))
             })
         };
         let sizes_of = database.filter(|_| self.second_word_is(b"TABLE"));

@@ -5,6 +5,7 @@ use super::entries;
 use super::search::{FoundRow, Search, SearchLock, SearchScope};
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
+use router::plan::engine_limits::check_key_search;
 use router::plan::global_keys::{KeyTuple, KeyedRow, TrackedKey};
 use std::collections::HashSet;
 
@@ -34,13 +35,8 @@ pub(super) async fn find(
     candidates: &[Candidate<'_>],
     lock: SearchLock,
 ) -> Result<Ownership, ExecError> {
-    let is_adapted = |shard: &ShardId| !session.worker.catalog().is_native(*shard);
-    let is_on_postgres = cx.keys.shards().iter().any(is_adapted);
-    // PostgreSQL hides uncommitted rows from locking reads, so two racing writers would both succeed.
-    if is_on_postgres && !key.has_all_entries() && !candidates.is_empty() {
-        let key = key.name.clone();
-        let table = cx.keys.table.name.to_string();
-        return Err(errors::PostgresError::PostgresUncheckedKey { key, table }.into());
+    if !key.has_all_entries() && !candidates.is_empty() {
+        check_key_search(&session.worker.catalog(), &cx.keys.table, &key.name)?;
     }
     let values = Vec::from_iter(candidates.iter().map(|c| &c.value));
     let entries = Vec::from_iter(candidates.iter().map(|c| (&c.value, &c.row.hint)));
