@@ -14,7 +14,7 @@ use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use stats::config::{AuditConfig, SlowLogConfig, StatisticsConfig, TracingConfig};
+use stats::config::{AuditConfig, SlowLogConfig, TracingConfig};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use txn::TransactionConfig;
@@ -44,9 +44,6 @@ pub(crate) struct Config {
     /// The admin port.
     #[serde(default)]
     pub(crate) admin: AdminConfig,
-    /// Statement statistics.
-    #[serde(default)]
-    pub(crate) statistics: StatisticsConfig,
     /// The statement history.
     #[serde(default)]
     pub(crate) history: stats::config::HistoryConfig,
@@ -120,8 +117,6 @@ pub(crate) struct AdminConfig {
     pub(crate) hosts: Vec<String>,
     /// Maximum concurrent connections; a further one displaces another, preferably anonymous.
     pub(crate) connections_max: usize,
-    /// Timeout for receiving the headers of a request; also closes idle connections.
-    pub(crate) header_timeout_ms: u64,
     /// File with the admin token for the API (`shardctl`) and the dashboard. Both are disabled if no token is
     /// configured.
     pub(crate) token_file: Option<PathBuf>,
@@ -145,7 +140,6 @@ impl Default for AdminConfig {
             tls_key: None,
             hosts: Vec::new(),
             connections_max: 256,
-            header_timeout_ms: 10_000,
             token_file: None,
             operator_token_file: None,
             viewer_token_file: None,
@@ -178,8 +172,8 @@ impl AdminConfig {
                  admin.tls_key, or remove the token to serve only health checks and metrics"
             );
         }
-        if self.connections_max == 0 || self.header_timeout_ms == 0 {
-            bail!("admin.connections_max and admin.header_timeout_ms must be at least 1");
+        if self.connections_max == 0 {
+            bail!("admin.connections_max must be at least 1");
         }
         Ok(())
     }
@@ -206,6 +200,9 @@ fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T> {
                 if found.starts_with("invalid type:") || found.starts_with("invalid value:") =>
             {
                 format!("invalid value, expected {expected}")
+            }
+            _ if message.starts_with("unknown field") => {
+                format!("{message}; correct or delete it (CHANGELOG.md lists the removed keys)")
             }
             _ => message.to_string(),
         };
@@ -356,6 +353,19 @@ mod tests {
         );
         let e = e.unwrap_err().to_string();
         assert!(e.contains("line 3") && e.contains("lissten"), "{e}");
+    }
+
+    #[test]
+    fn removed_keys_and_modes_are_refused() {
+        for (file, advice) in [
+            ("[pool]\nidle_s = 1", "removed keys"),
+            ("[statistics]\ndigests = true", "removed keys"),
+            ("[transactions]\nmode = 'best_effort'", "`compensating`"),
+            ("[transactions]\nmode = 'one_phase'", "`compensating`"),
+        ] {
+            let error = parse(file, std::iter::empty()).unwrap_err().to_string();
+            assert!(error.contains(advice), "{error}");
+        }
     }
 
     #[test]

@@ -22,7 +22,7 @@ use meta_nodes::Nodes;
 use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
 use servers::Server;
-use stats::config::{HistoryConfig, SlowLogConfig, StatisticsConfig};
+use stats::config::{HistoryConfig, SlowLogConfig};
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -331,7 +331,6 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
             open: true,
             ..Default::default()
         },
-        statistics: StatisticsConfig::default(),
         slow_log: slow_log(args, dir),
         history: HistoryConfig {
             dir: Some(dir.join("history")),

@@ -55,7 +55,7 @@ groups:
           severity: critical
         annotations:
           summary: "A transaction was committed on only some of its shards"
-          description: "This can happen in best_effort mode. The log of proxy {{ $labels.instance }} identifies the transaction; repair the missing changes manually."
+          description: "This can happen under LOCK TABLES. The log of proxy {{ $labels.instance }} identifies the transaction; repair the missing changes manually."
       - alert: ShardwrightTransactionsInDoubt
         expr: shardwright_prepared_branches_oldest_seconds > 5
         for: 30s

@@ -30,8 +30,6 @@ pub struct MetaConfig {
     pub token_file: Option<PathBuf>,
     /// PEM file with the CA of the nodes' certificates. Setting it makes TLS required.
     pub tls_ca: Option<PathBuf>,
-    /// Name of this proxy, which `proxy.name` overrides.
-    pub name: Option<String>,
 }
 
 impl Default for MetaConfig {
@@ -41,7 +39,6 @@ impl Default for MetaConfig {
             endpoints: Vec::new(),
             token_file: None,
             tls_ca: None,
-            name: None,
         }
     }
 }
@@ -98,11 +95,11 @@ impl Service {
     /// `peer` its endpoint for other proxies. A `resharding_worker` never accepts clients.
     pub async fn open(
         config: &MetaConfig,
+        name: String,
         clients: SocketAddr,
         peer: Option<PeerPort>,
         resharding_worker: bool,
     ) -> Result<Self, ServiceOpenError> {
-        let name = config.name.clone().unwrap_or_else(|| clients.to_string());
         if config.endpoints.is_empty() {
             let node = MetaNode::embedded(&config.dir).await?;
             return Ok(Service::Embedded(node, Arc::default(), name));

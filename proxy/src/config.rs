@@ -8,6 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// How long DDL waits for things other than locks: in-doubt transactions, catalog updates and cleanup.
+pub(crate) const DDL_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// `[proxy]`: client-facing settings.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -23,10 +26,6 @@ pub struct ProxyConfig {
     pub workers: usize,
     /// The proxy's availability zone, whose replicas it prefers for reads; empty if not specified.
     pub zone: String,
-    /// Number of pipelined statements in flight at which a worker switches to SCHED_BATCH, so that it no
-    /// longer preempts other threads for each packet. It is also pinned to a core if every core has a worker.
-    /// 0 disables this.
-    pub batch_from_statements: u16,
     /// Maximum number of concurrent client connections.
     pub max_connections: OnlineValue,
     /// Maximum size of a statement or a parameter, in bytes.
@@ -40,36 +39,23 @@ pub struct ProxyConfig {
     pub shutdown_delay_s: OnlineValue,
     /// How long open transactions and running statements may take to finish after that delay.
     pub shutdown_timeout_s: OnlineValue,
-    /// Timeout for a client's login.
+    /// Timeout for a client's login, and for the headers of a request to the admin port.
     pub handshake_timeout_ms: OnlineValue,
     /// A client that sends nothing for this long is disconnected (wait_timeout).
     pub idle_timeout_s: OnlineValue,
-    /// A client that reads nothing for this long is disconnected (net_write_timeout).
+    /// A client that reads nothing for this long is disconnected (net_write_timeout). Half of it applies to
+    /// one that does not send a requested file or password (net_read_timeout).
     pub write_timeout_s: OnlineValue,
-    /// A client that does not send a requested local file or password for this long is disconnected
-    /// (net_read_timeout).
-    pub read_timeout_s: OnlineValue,
-    /// Idle time before a client connection is probed (TCP keepalive).
-    pub tcp_keepalive_s: u64,
-    /// A client connection is closed when data stays unacknowledged for this long (TCP_USER_TIMEOUT).
-    pub tcp_user_timeout_ms: u64,
     /// PEM file with the certificate chain.
     pub tls_cert: Option<PathBuf>,
     /// PEM file with the private key.
     pub tls_key: Option<PathBuf>,
     /// Refuse logins without TLS.
     pub require_tls: bool,
-    /// Maximum number of prepared statements per session.
-    pub prepared_per_session_max: usize,
-    /// Size of each worker's plan cache, in bytes.
-    pub plan_cache_bytes: usize,
     /// Allow LOAD DATA LOCAL INFILE.
     pub local_infile: bool,
     /// How long a statement is buffered during a resharding cutover before it fails with error 1205.
     pub cutover_wait_ms: OnlineValue,
-    /// How long DDL waits for things other than locks: in-doubt transactions, catalog updates, and the
-    /// cleanup of a table whose creation failed.
-    pub ddl_wait_ms: OnlineValue,
     /// Allow UPDATE and DELETE without a WHERE clause. Disable this to guard against a forgotten WHERE.
     pub allow_writes_without_where: bool,
 }
@@ -82,7 +68,6 @@ impl Default for ProxyConfig {
             proxy_protocol_networks: Vec::new(),
             workers: 0,
             zone: String::new(),
-            batch_from_statements: 6,
             max_connections: 20_000.into(),
             max_allowed_packet_bytes: 64 << 20,
             connections_per_user_max: 0.into(),
@@ -92,17 +77,11 @@ impl Default for ProxyConfig {
             handshake_timeout_ms: 10_000.into(),
             idle_timeout_s: 28_800.into(),
             write_timeout_s: 60.into(),
-            read_timeout_s: 30.into(),
-            tcp_keepalive_s: 60,
-            tcp_user_timeout_ms: 60_000,
             tls_cert: None,
             tls_key: None,
             require_tls: false,
-            prepared_per_session_max: 4_096,
-            plan_cache_bytes: 16 << 20,
             local_infile: true,
             cutover_wait_ms: 10_000.into(),
-            ddl_wait_ms: 10_000.into(),
             allow_writes_without_where: true,
         }
     }
@@ -139,25 +118,13 @@ pub struct PoolConfig {
     /// Percentage of a shard's connections that one user's sessions may hold for transactions, pinned state
     /// and running statements. Pipelines are shared and not counted.
     pub connections_per_user_percent: OnlineValue,
-    /// Maximum number of statements per worker that wait for a connection to one shard.
-    pub waiters_max: usize,
     /// How long a statement waits for a connection before it fails with error 1040.
     pub wait_ms: OnlineValue,
     /// A client that reads none of its result for this long is disconnected if others are waiting for its
     /// shard connection.
     pub slow_client_ms: OnlineValue,
-    /// An idle connection is closed after this time.
-    pub idle_s: OnlineValue,
-    /// Maximum number of statements prepared on one connection.
-    pub prepared_per_connection_max: usize,
     /// Pipelines per worker, shard and session profile; 0 disables pipelining.
     pub pipelines_per_profile: usize,
-    /// Percentage of a shard's connections that may be pipelines. If more session profiles need one, the
-    /// least recently used profile is evicted.
-    pub pipelines_percent: usize,
-    /// A statement that stalls its pipeline for this long takes over the connection, and the statements
-    /// queued after it run elsewhere.
-    pub pipeline_stall_ms: u64,
     /// Maximum bytes that one statement may copy between shards.
     pub gather_bytes_max: OnlineValue,
     /// Maximum rows that one statement may copy between shards.
@@ -170,39 +137,20 @@ pub struct PoolConfig {
     /// How long a locking statement waits for the extra connections on which it probes for its rows. Without
     /// them, a locking read with LIMIT locks up to LIMIT rows on every shard.
     pub probe_wait_ms: OnlineValue,
-    /// LIMIT with SKIP LOCKED tries to lock as many rows at once as it still needs. The minimum batch grows
-    /// by one row each time this many locked rows have been skipped, which saves round trips but may lock
-    /// extra rows.
-    pub skip_locked_step_rows: usize,
     /// Maximum size of a LOAD DATA LOCAL file for a table that spans several shards. Its rows are staged on
     /// one shard before they are distributed.
     pub load_bytes_max: OnlineValue,
-    /// Timeout for connecting and logging in to a shard, and for a health check.
+    /// Timeout for connecting and logging in to a shard, for a health check and for KILL.
     pub connect_timeout_ms: u64,
-    /// Timeout for a KILL on a shard.
-    pub kill_timeout_ms: u64,
-    /// Grace period after KILL QUERY for a COMMIT, or for one step of a cross-shard write or gather.
-    pub kill_grace_ms: u64,
-    /// Timeout for pinging a shard before a distributed commit.
-    pub ping_timeout_ms: u64,
     /// Timeout for a shard's response to COMMIT, after which the outcome is unknown.
     pub commit_timeout_ms: u64,
     /// Timeout for the proxy's internal statements on a shard: settings, ROLLBACK, savepoints, warnings.
     pub internal_statement_timeout_ms: u64,
-    /// A statement in a distributed transaction is checked for cross-shard deadlocks once it has run this
-    /// long. 0 leaves such deadlocks to innodb_lock_wait_timeout.
-    pub deadlock_check_after_ms: u64,
-    /// Interval between deadlock checks while such statements are running.
-    pub deadlock_check_interval_ms: u64,
     /// Interval between health checks.
     pub health_interval_ms: u64,
-    /// Delay before retrying a failed health check; it doubles up to `health_interval_ms`.
-    pub health_retry_ms: u64,
     /// A shard is marked down after its health checks have failed for this long. Statements waiting for it
     /// then fail, and new ones fail immediately.
     pub down_after_ms: u64,
-    /// Idle time before a shard connection is probed (TCP keepalive).
-    pub tcp_keepalive_s: u64,
     /// A shard connection is closed when data stays unacknowledged for this long (TCP_USER_TIMEOUT).
     pub tcp_user_timeout_ms: u64,
 }
@@ -210,14 +158,17 @@ pub struct PoolConfig {
 impl PoolConfig {
     /// Returns the timeouts for shard connections.
     pub fn timeouts(&self) -> Timeouts {
+        let connect = Duration::from_millis(self.connect_timeout_ms);
+        let commit = Duration::from_millis(self.commit_timeout_ms);
+        let unacknowledged = Duration::from_millis(self.tcp_user_timeout_ms);
         Timeouts {
-            connect: Duration::from_millis(self.connect_timeout_ms),
-            kill: Duration::from_millis(self.kill_timeout_ms),
-            ping: Duration::from_millis(self.ping_timeout_ms),
-            commit: Duration::from_millis(self.commit_timeout_ms),
+            connect,
+            // The ping is part of a COMMIT, so patience with commits extends to it.
+            ping: connect.max(commit / 20),
+            commit,
             own: Duration::from_millis(self.internal_statement_timeout_ms),
-            keepalive: Duration::from_secs(self.tcp_keepalive_s),
-            unacknowledged: Duration::from_millis(self.tcp_user_timeout_ms),
+            keepalive: unacknowledged.clamp(Duration::from_secs(1), Timeouts::default().keepalive),
+            unacknowledged,
         }
     }
 
@@ -225,7 +176,8 @@ impl PoolConfig {
     pub fn health_timing(&self) -> HealthTiming {
         HealthTiming {
             interval: Duration::from_millis(self.health_interval_ms),
-            retry: Duration::from_millis(self.health_retry_ms),
+            retry: Duration::from_millis(self.health_interval_ms / 8)
+                .min(HealthTiming::default().retry),
             down_after: Duration::from_millis(self.down_after_ms),
         }
     }
@@ -236,33 +188,20 @@ impl Default for PoolConfig {
         Self {
             connections_per_shard: 0.into(),
             connections_per_user_percent: 100.into(),
-            waiters_max: 100_000,
             wait_ms: 10_000.into(),
             slow_client_ms: 5_000.into(),
-            idle_s: 300.into(),
-            prepared_per_connection_max: 256,
             pipelines_per_profile: 1,
-            pipelines_percent: 50,
-            pipeline_stall_ms: 1_000,
             gather_bytes_max: (256 << 20).into(),
             gather_rows_max: 5_000_000.into(),
             gather_timeout_ms: 600_000.into(),
             gather_keys_max: 10_000,
             probe_wait_ms: 1_000.into(),
-            skip_locked_step_rows: 64,
             load_bytes_max: (4 << 30).into(),
             connect_timeout_ms: 3_000,
-            kill_timeout_ms: 3_000,
-            kill_grace_ms: 2_000,
-            ping_timeout_ms: 3_000,
             commit_timeout_ms: 60_000,
             internal_statement_timeout_ms: 10_000,
-            deadlock_check_after_ms: 100,
-            deadlock_check_interval_ms: 500,
             health_interval_ms: 2_000,
-            health_retry_ms: 250,
             down_after_ms: 10_000,
-            tcp_keepalive_s: 30,
             tcp_user_timeout_ms: 30_000,
         }
     }

@@ -1,13 +1,14 @@
 //! Detects cross-shard deadlocks, which no single server can see, and kills one victim statement in each.
 //!
 //! A task on the first worker sleeps until a statement in a distributed transaction has run for
-//! `pool.deadlock_check_after_ms`. Every proxy then reports its statements of that kind, the shards of a
+//! `CHECK_AFTER`. Every proxy then reports its statements of that kind, the shards of a
 //! possible cycle report their lock waits, and `txn::deadlock` builds the wait-for graph. Of the proxies
 //! with slow statements, only the first registered one queries the shards, so the load does not grow with the
 //! number of proxies. A victim is killed only if two consecutive polls show the same cycle. If a proxy or a
 //! shard does not reply, no statement is killed for it, and innodb_lock_wait_timeout ends the wait.
 
 use crate::worker::Worker;
+use crate::worker::lock_waits::CHECK_AFTER;
 use catalog::ShardId;
 use errors::AvailabilityError;
 use peers::call::{AbortVictim, Contender, ContendersRequest, ThreadAddress};
@@ -25,6 +26,8 @@ use txn::deadlock::{
     DistributedStatement, LockHolder, LockWait, StatementId, Thread, WaitSnapshot,
 };
 
+/// Interval between checks while slow statements are running.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay before the poll that confirms a cycle. A server may cache its lock waits for 100 ms.
 const CONFIRM_DELAY: Duration = Duration::from_millis(120);
 /// How long a kill waits for the sessions of its deadlock to be described.
@@ -89,7 +92,6 @@ type ShardReply = (
 
 impl Detector {
     async fn poll(&mut self) -> Next {
-        let interval = Duration::from_millis(self.worker.shared.pool.deadlock_check_interval_ms);
         let peers = &self.worker.shared.peers;
         let own = peers.me().registered().incarnation;
         let replies = peers.call_all(ContendersRequest {}).await.per_proxy;
@@ -104,7 +106,7 @@ impl Detector {
         }
         let before = std::mem::take(&mut self.before);
         // A proxy that has only fast statements is asleep, and must not be relied on.
-        let slow_age = Duration::from_millis(self.worker.shared.pool.deadlock_check_after_ms / 2);
+        let slow_age = CHECK_AFTER / 2;
         let mut suspects = Vec::new();
         for (proxy, (_, list)) in &proxies {
             suspects.extend(list.iter().map(|c| suspect(*proxy, c)));
@@ -115,11 +117,11 @@ impl Detector {
             return Next::Sleep;
         }
         if awake.first() != Some(&own) {
-            return Next::PollAfter(interval);
+            return Next::PollAfter(CHECK_INTERVAL);
         }
         let now = Instant::now();
         let shards = match self.screening.judge(&suspects, now) {
-            Suspicion::NoCycle => return Next::PollAfter(interval),
+            Suspicion::NoCycle => return Next::PollAfter(CHECK_INTERVAL),
             Suspicion::TooEarly => return Next::PollAfter(CONFIRM_DELAY),
             Suspicion::Read(shards) => shards,
         };
@@ -148,7 +150,7 @@ impl Detector {
         self.victims = victims;
         let pause = if snapshot.victims().is_empty() {
             self.screening.found_nothing(now);
-            interval
+            CHECK_INTERVAL
         } else {
             self.screening.found_cycle();
             CONFIRM_DELAY

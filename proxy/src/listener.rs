@@ -29,6 +29,8 @@ use supervisor::Backoff;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
+/// Silence before TCP keepalive probes, and the time for which sent data may stay unacknowledged.
+const DEAD_CLIENT_TIME: Duration = Duration::from_secs(60);
 /// Length of the kernel's queue of connections waiting to be accepted.
 const BACKLOG: i32 = 4096;
 /// Interval of a worker's pool maintenance.
@@ -149,15 +151,13 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
         return;
     };
     let shared = worker.shared.clone();
-    let keepalive = Duration::from_secs(shared.config.tcp_keepalive_s);
-    let unacknowledged = Duration::from_millis(shared.config.tcp_user_timeout_ms);
-    let keepalive_set = shard::net::enable_keepalive(&stream, keepalive, unacknowledged);
+    let keepalive_set = shard::net::enable_keepalive(&stream, DEAD_CLIENT_TIME, DEAD_CLIENT_TIME);
     if stream.set_nodelay(true).is_err() || keepalive_set.is_err() {
         return;
     }
     let client = client_address(&shared, &mut stream, peer).await;
     let write_timeout = shared.config.write_timeout_s.secs();
-    let read_timeout = shared.config.read_timeout_s.secs();
+    let read_timeout = write_timeout / 2;
     let share = BufferShare::of(shared.buffers.clone());
     let timeouts = (write_timeout, read_timeout);
     let mut io = ClientIo::new(NetStream::Tcp(stream), share, timeouts);

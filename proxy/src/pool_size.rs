@@ -7,6 +7,8 @@ use shard::{InstanceHealth, PoolLimits};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+/// Maximum statements that wait for one worker's pool.
+const WAITERS_MAX: usize = 100_000;
 /// Left for DBAs, replicas, schema changes and resharding: a tenth of `max_connections`, at least this many.
 const RESERVED_PER_SERVER_MIN: usize = 16;
 /// Left for each proxy's transaction recovery, health checks, deadlock detection and undo log purges.
@@ -42,17 +44,15 @@ fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -
     let connections_max = (size / workers + usize::from(worker < size % workers)).max(1);
     let pipelines_max = match config.pipelines_per_profile {
         0 => 0,
-        n => (connections_max * config.pipelines_percent / 100).max(n),
+        n => (connections_max / 2).max(n),
     };
     PoolLimits {
         connections_max,
         pipelines_reserved: config.pipelines_per_profile,
         pipelines_max,
-        waiters_max: config.waiters_max,
+        waiters_max: WAITERS_MAX,
         wait: config.wait_ms.millis(),
         slow_client: config.slow_client_ms.millis(),
-        prepared_max: config.prepared_per_connection_max,
-        idle: config.idle_s.secs(),
     }
 }
 

@@ -122,7 +122,6 @@ impl Session {
         if io.capabilities & CLIENT_IGNORE_SPACE != 0 {
             settings.ignore_space(&worker);
         }
-        let max = worker.shared.config.prepared_per_session_max;
         let mut client = ClientState {
             info,
             access: access::SessionAccess::at_login(&login.user, &worker.catalog()),
@@ -143,7 +142,7 @@ impl Session {
             reads: Default::default(),
             plan_mode: Default::default(),
             online_ddl: Default::default(),
-            statements: Statements::new(max),
+            statements: Statements::default(),
             release: false,
             statement: Default::default(),
         };

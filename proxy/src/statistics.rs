@@ -20,7 +20,7 @@ use meta_client::clock;
 use peers::call::DigestsRequest;
 use sampling::Literals;
 use stats::audit::{AuditEntry, AuditEvent, DmlDetail};
-use stats::config::{AuditConfig, HistoryConfig, SlowLogConfig, StatisticsConfig};
+use stats::config::{AuditConfig, HistoryConfig, SlowLogConfig};
 use stats::evidence::LockClient;
 use stats::history::{Deadlock, Interval, Marker};
 use stats::{
@@ -35,6 +35,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
+/// Memory for digests: half for the workers' current minute, half for the totals since startup.
+const DIGEST_TABLES_BYTES: usize = 48 << 20;
+/// Slow statements held in memory for `shardwright.slow_log`.
+const SLOW_ENTRIES_MAX: usize = 1_000;
 /// Sampling interval of the load history.
 const SECOND: Duration = Duration::from_secs(1);
 /// Batches that wait for the next collection, which is at most a minute away.
@@ -53,8 +57,6 @@ pub(crate) struct DeadlockVictim {
 /// Statement statistics shared by all workers.
 #[derive(Debug)]
 pub struct Statistics {
-    /// The `[statistics]` settings.
-    pub config: StatisticsConfig,
     /// The `[slow_log]` settings.
     pub slow: SlowLogConfig,
     totals: Vec<WorkerTotals>,
@@ -100,8 +102,6 @@ fn audit_entry(event: AuditEvent, user: &str, host: String, text: String) -> Aud
 /// Settings for statistics, the slow log, traces and the audit log.
 #[derive(Debug)]
 pub struct ObservabilityOptions {
-    /// The `[statistics]` settings.
-    pub statistics: StatisticsConfig,
     /// The `[history]` settings.
     pub history: HistoryConfig,
     /// The slow log's thresholds and file.
@@ -116,7 +116,6 @@ impl Statistics {
     /// Creates the statistics for `workers` workers. Fails if the slow log or audit log cannot be opened.
     pub(crate) fn new(options: ObservabilityOptions, workers: usize) -> Result<Self, StartError> {
         let ObservabilityOptions {
-            statistics: config,
             history,
             slow_log: slow,
             traces,
@@ -148,25 +147,24 @@ impl Statistics {
             seconds: Mutex::default(),
             batches: Mutex::default(),
             collected: Mutex::new(Collected::new(
-                config.digests_bytes / 2 / DIGEST_BYTES,
+                DIGEST_TABLES_BYTES / 2 / DIGEST_BYTES,
                 now_ms,
             )),
             history: History::start(history, now_ms / 1_000),
             victim: Default::default(),
-            ring: Mutex::new(SlowRing::new(slow.entries_max)),
+            ring: Mutex::new(SlowRing::new(SLOW_ENTRIES_MAX)),
             file,
             traces,
             audit,
             dropped,
             start_ms: AtomicU64::new(now_ms),
-            config,
             slow,
         })
     }
 
     /// Returns the memory limit for one worker's digests.
     fn digests_bytes(&self) -> usize {
-        self.config.digests_bytes / 2 / self.totals.len().max(1)
+        DIGEST_TABLES_BYTES / 2 / self.totals.len().max(1)
     }
 
     /// Whether statements are displayed with their literals.

@@ -55,6 +55,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
+/// Memory for each worker's plans.
+const PLAN_CACHE_BYTES: usize = 16 << 20;
+
 /// A statement's digest and tables. The digest alone is the same in every database.
 type StatementOnTables = (DigestId, Vec<TableName>);
 
@@ -142,16 +145,14 @@ impl Worker {
         let mut interner = Interner::default();
         let fresh = interner.intern(Settings::default());
         let catalog = shared.meta.watch().borrow().clone();
-        let plan_bytes = shared.config.plan_cache_bytes;
-        let input_bytes = (plan_bytes / 4).min(Semaphore::MAX_PERMITS);
-        let after = Duration::from_millis(shared.pool.deadlock_check_after_ms);
+        let input_bytes = PLAN_CACHE_BYTES / 4;
         let worker = Rc::new(Self {
             index,
             resharding: RefCell::new(ReshardedTables::default().next(&catalog).into()),
             catalog: RefCell::new(catalog.clone()),
             pools: RefCell::default(),
             cuts: txn::cut::CutCoordinator::new(shared.membership.clone(), &shared.transactions),
-            lock_waits: LockWaits::new(index, after, shared.slow_statements.clone()),
+            lock_waits: LockWaits::new(index, shared.slow_statements.clone()),
             pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),
             failover: Default::default(),
@@ -161,11 +162,8 @@ impl Worker {
             user_shares: user_quotas::UserShares::new(
                 shared.pool.connections_per_user_percent.clone(),
             ),
-            batching: batching::Batching::new(
-                shared.config.batch_from_statements,
-                (index, shared.workers),
-            ),
-            plans: RefCell::new(PlanCache::new(plan_bytes - input_bytes)),
+            batching: batching::Batching::new((index, shared.workers)),
+            plans: RefCell::new(PlanCache::new(PLAN_CACHE_BYTES - input_bytes)),
             input_plan_bytes: Arc::new(Semaphore::new(input_bytes)),
             long_groups: RefCell::default(),
             contended: RefCell::default(),

@@ -79,7 +79,7 @@ impl Pipeline {
         };
         let this = Rc::new(Self {
             inner: RefCell::new(inner),
-            prepared: RefCell::new(PreparedStatements::new(pool.limits().prepared_max)),
+            prepared: RefCell::new(PreparedStatements::new(crate::pool::PREPARED_MAX)),
             deprecate_eof: profile.class.deprecate_eof,
             latency: LatencyBaseline::default(),
             pool: pool.clone(),

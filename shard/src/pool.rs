@@ -26,6 +26,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use supervisor::Backoff;
 
+/// An idle connection is closed after this time.
+const IDLE_MAX: Duration = Duration::from_secs(300);
+/// Maximum statements prepared on one connection.
+pub(crate) const PREPARED_MAX: usize = 256;
 /// Interval at which a pool with waiters polls for expired deferrals and unused pipelines.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Idle time after which a pipeline gives up its connection if leases need one.
@@ -49,10 +53,6 @@ pub struct PoolLimits {
     pub wait: Duration,
     /// How long a client may leave its response unread while a statement waits for a connection.
     pub slow_client: Duration,
-    /// Maximum prepared statements per connection.
-    pub prepared_max: usize,
-    /// Idle connections are closed after this time.
-    pub idle: Duration,
 }
 
 impl PoolLimits {
@@ -286,7 +286,6 @@ impl ShardPool {
         earlier: Option<Box<ServerConn>>,
     ) -> Result<ServerConn, ShardError> {
         let fresh = self.fresh.clone();
-        let prepared_max = self.limits().prepared_max;
         let account = class.account;
         let started = Instant::now();
         let login = self.login.with_account(account);
@@ -296,7 +295,7 @@ impl ShardPool {
         };
         if let Some(earlier) = earlier.filter(|c| fits(c)) {
             let moved = earlier
-                .for_account(&login, fresh.clone(), prepared_max)
+                .for_account(&login, fresh.clone(), PREPARED_MAX)
                 .await;
             // Do not wait twice for an unresponsive server.
             if moved.is_ok() || started.elapsed() >= login.timeouts.connect {
@@ -305,7 +304,7 @@ impl ShardPool {
         }
         let mut retries = Backoff::fixed(SERVER_FULL_PAUSE).until(started + self.limits().wait);
         loop {
-            let conn = ServerConn::connect(&login, class, fresh.clone(), prepared_max).await;
+            let conn = ServerConn::connect(&login, class, fresh.clone(), PREPARED_MAX).await;
             // Other proxies shrink their pools within seconds when this one is new.
             let is_full = matches!(
                 conn,
@@ -431,7 +430,7 @@ impl ShardPool {
 
     /// Closes connections that were idle too long.
     pub fn close_idle(&self) {
-        self.slots.borrow_mut().close_idle(self.limits().idle);
+        self.slots.borrow_mut().close_idle(IDLE_MAX);
     }
 
     /// Returns the current numbers of connections and waiters.

@@ -6,10 +6,8 @@ use std::time::Duration;
 /// Timeouts for each kind of server request.
 #[derive(Debug, Clone, Copy)]
 pub struct Timeouts {
-    /// For connecting and logging in, and for one health check.
+    /// For connecting and logging in, for one health check and for KILL.
     pub connect: Duration,
-    /// For the response to KILL.
-    pub kill: Duration,
     /// For the ping of each branch before a distributed COMMIT.
     pub ping: Duration,
     /// For the response to COMMIT.
@@ -26,7 +24,6 @@ impl Default for Timeouts {
     fn default() -> Self {
         Self {
             connect: Duration::from_secs(3),
-            kill: Duration::from_secs(3),
             ping: Duration::from_secs(3),
             commit: Duration::from_secs(60),
             own: Duration::from_secs(10),
@@ -56,15 +53,15 @@ pub(crate) struct Limit {
 impl Timeouts {
     pub(crate) fn kill(&self) -> Limit {
         Limit {
-            time: self.kill,
-            setting: "pool.kill_timeout_ms",
+            time: self.connect,
+            setting: "pool.connect_timeout_ms",
         }
     }
 
     pub(crate) fn ping(&self) -> Limit {
         Limit {
             time: self.ping,
-            setting: "pool.ping_timeout_ms",
+            setting: "pool.connect_timeout_ms",
         }
     }
 

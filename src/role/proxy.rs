@@ -83,7 +83,7 @@ fn preflight(config: &Config) -> Result<()> {
     let tls = client_tls(config, None)?;
     let users = Users::new(&config.users)?;
     proxy::check_exposure(config.proxy.listen, tls.is_some(), &users)?;
-    admin_port(&config.admin)?;
+    admin_port(&config.admin, &config.proxy)?;
     for shard in config.shards.iter().chain(&config.new_shards) {
         shard.privileged_login(config.pool.timeouts())?;
     }
@@ -190,11 +190,17 @@ async fn join(config: &Config, clients: SocketAddr) -> Result<(Rc<Service>, OwnA
         }
         None => (None, None),
     };
-    let service = Service::open(&config.meta, clients, port, config.is_reshard_worker).await?;
+    let name = name(config).unwrap_or_else(|| clients.to_string());
+    let service = Service::open(
+        &config.meta,
+        name.clone(),
+        clients,
+        port,
+        config.is_reshard_worker,
+    )
+    .await?;
     let service = Rc::new(service);
     let accounts = own_accounts(config, &service, clients).await;
-    let name = config.meta.name.clone();
-    let name = name.unwrap_or_else(|| clients.to_string());
     let peers = match (&*service, own) {
         (Service::Remote(remote), Some(own)) => {
             let known = remote.clone();
@@ -233,10 +239,11 @@ async fn free_address(config: &Config) -> Result<SocketAddr> {
 /// Returns the proxy's name, or `None` to use its address. Processes on loopback addresses usually
 /// share a host.
 fn name(config: &Config) -> Option<String> {
-    let configured = config.proxy.name.as_ref().or(config.meta.name.as_ref());
     let is_local = config.proxy.listen.ip().is_loopback();
-    configured
-        .cloned()
+    config
+        .proxy
+        .name
+        .clone()
         .or_else(|| host_name().filter(|_| !is_local))
 }
 
@@ -254,10 +261,9 @@ fn host_name() -> Option<String> {
 
 /// Assembles and starts the proxy. Must run on the long-lived runtime.
 pub(crate) async fn start(
-    mut config: Config,
+    config: Config,
     tls: Option<Arc<rustls::ServerConfig>>,
 ) -> Result<RunningProxy> {
-    config.meta.name = name(&config);
     let clients = free_address(&config).await?;
     let joined = join(&config, clients).await?;
     let service = joined.0.clone();
@@ -290,7 +296,7 @@ async fn serve(
     let tls = client_tls(&config, tls)?;
     let listener = admin_listener(config.admin.listen).await?;
     let observing = observing(&config, clients);
-    let port = admin_port(&config.admin)?;
+    let port = admin_port(&config.admin, &config.proxy)?;
     let proxy = Proxy::start(ProxyParts {
         config: config.proxy,
         pool: config.pool,
@@ -469,7 +475,6 @@ fn start_replication_monitor(
 /// Builds the settings for statistics, the slow log, tracing and the audit log.
 fn observing(config: &Config, clients: SocketAddr) -> ObservabilityOptions {
     ObservabilityOptions {
-        statistics: config.statistics.clone(),
         history: config.history.clone(),
         slow_log: config.slow_log.clone(),
         traces: traces(&config.tracing, clients),
@@ -548,7 +553,7 @@ async fn admin_listener(address: SocketAddr) -> Result<tokio::net::TcpListener> 
     listener.map_err(|e| anyhow!("cannot listen on {address} (admin.listen): {e}"))
 }
 
-fn admin_port(config: &AdminConfig) -> Result<AdminPort> {
+fn admin_port(config: &AdminConfig, proxy: &proxy::config::ProxyConfig) -> Result<AdminPort> {
     let mut tokens = Vec::new();
     for (role, file) in config.token_files() {
         for accepted in token::read_all(file)?.accepted {
@@ -571,7 +576,7 @@ fn admin_port(config: &AdminConfig) -> Result<AdminPort> {
         tls,
         hosts: config.hosts.clone(),
         connections_max: config.connections_max,
-        head_time: Duration::from_millis(config.header_timeout_ms),
+        head_time: proxy.handshake_timeout_ms.millis(),
     })
 }
 

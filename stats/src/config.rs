@@ -1,30 +1,10 @@
-//! The `[statistics]`, `[history]`, `[audit]`, `[tracing]` and `[slow_log]` configuration sections.
+//! The `[history]`, `[audit]`, `[tracing]` and `[slow_log]` configuration sections.
 
 use crate::digest::DigestId;
 use crate::online_value::OnlineValue;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-
-/// `[statistics]`: statement statistics for the dashboard and the API.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct StatisticsConfig {
-    /// Collect statistics per digest. If false, only totals are collected.
-    pub digests: bool,
-    /// Memory for the digest tables, in bytes: half for the workers' current minute, and half for the totals
-    /// since startup. The digests with the most total time are tracked individually.
-    pub digests_bytes: usize,
-}
-
-impl Default for StatisticsConfig {
-    fn default() -> Self {
-        Self {
-            digests: true,
-            digests_bytes: 48 << 20,
-        }
-    }
-}
 
 /// `[history]`: statistics per minute, for the dashboard.
 #[derive(Debug, Clone, Deserialize)]
@@ -93,8 +73,6 @@ pub struct SlowLogConfig {
     pub per_second_max: OnlineValue,
     /// Maximum samples per second of running statements, for their diagnosis; 0 turns sampling off.
     pub samples_per_second_max: OnlineValue,
-    /// Number of slow statements held in memory for `shardwright.slow_log`.
-    pub entries_max: usize,
     /// Include literal values, which may be personal or secret data.
     pub values: bool,
     /// File to which slow statements are also written.
@@ -114,7 +92,6 @@ impl Default for SlowLogConfig {
             threshold_ms_by_digest: BTreeMap::new(),
             per_second_max: 50.into(),
             samples_per_second_max: 10.into(),
-            entries_max: 1_000,
             values: false,
             file: None,
             format: SlowLogFormat::Mysql,

@@ -11,7 +11,6 @@
 //! an abort record under the same key. If that succeeds, the coordinator has not committed and never will.
 //! In mode `compensating`, the coordinator is the first shard written, and participants commit provisionally.
 
-pub mod best_effort;
 pub mod branch_tracker;
 pub mod commit;
 pub mod commit_gate;
@@ -24,6 +23,7 @@ pub mod in_doubt;
 pub mod key_updates;
 pub mod manual_resolution;
 mod mode;
+pub mod one_phase;
 pub mod orphans;
 pub mod recovery_service;
 pub mod restricted_tables;

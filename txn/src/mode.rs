@@ -19,24 +19,25 @@ pub enum TransactionMode {
     Compensating,
     /// Single-shard transactions only: using a second shard is refused.
     Single,
-    /// All branches commit in parallel. A crash at that moment can leave only some committed.
-    BestEffort,
+    /// All branches commit in parallel, which is not atomic. Only for internal transactions whose partial
+    /// results nobody can see.
+    #[serde(skip)]
+    OnePhase,
 }
 
 impl TransactionMode {
-    /// All modes with their names.
-    pub const ALL: [(&'static str, TransactionMode); 5] = [
+    /// The modes that users can choose, with their names.
+    pub const ALL: [(&'static str, TransactionMode); 4] = [
         ("auto", TransactionMode::Auto),
         ("xa", TransactionMode::Xa),
         ("compensating", TransactionMode::Compensating),
         ("single", TransactionMode::Single),
-        ("best_effort", TransactionMode::BestEffort),
     ];
 
     /// Returns the mode's name, as written in SQL and in the configuration.
     pub fn name(self) -> &'static str {
         let named = Self::ALL.iter().find(|(_, mode)| *mode == self);
-        named.map_or("auto", |(name, _)| name)
+        named.map_or("one_phase", |(name, _)| name)
     }
 
     /// Returns the cluster setting `transaction_mode`.

@@ -46,7 +46,9 @@ async fn evaluate(cluster: &Arc<Cluster>, config: &AlertsConfig, receivers: &[Re
     let mut evaluator = Evaluator::default();
     let mut outbox = Outbox::default();
     loop {
-        tokio::time::sleep(Duration::from_secs(config.interval_s.max(1))).await;
+        // A condition should be seen several times before its alert fires.
+        let interval_s = (config.pending_period_s.get() / 3).clamp(1, 10);
+        tokio::time::sleep(Duration::from_secs(interval_s)).await;
         let now_ms = now_ms();
         let conditions = evaluator.evaluate_conditions(cluster, config, now_ms).await;
         let events = cluster.alerts.update(conditions, now_ms);

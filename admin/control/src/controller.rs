@@ -526,7 +526,10 @@ impl Controller {
                 table,
                 next,
             } => self.raise_sequence(&database, &table, next)?,
-            AdminCommand::Set { name, value } => Change::Catalog(Command::Set { name, value }),
+            AdminCommand::Set { name, value } => {
+                catalog::settings::require(&name)?;
+                Change::Catalog(Command::Set { name, value })
+            }
             AdminCommand::Drain {
                 incarnation,
                 draining,

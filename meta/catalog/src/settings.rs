@@ -214,6 +214,11 @@ pub fn find(name: &str) -> Option<&'static Setting> {
     all().find(|s| s.name == name)
 }
 
+/// Looks up a setting that must exist.
+pub fn require(name: &str) -> Result<&'static Setting, Rejected> {
+    find(name).ok_or_else(|| Rejected::Missing(format!("the setting {name}")))
+}
+
 impl Setting {
     /// Validates a value. The error states the valid range.
     pub fn check(&self, value: &str) -> Result<(), Rejected> {
@@ -274,7 +279,10 @@ impl Catalog {
 
     /// Changes a setting. `None` restores the default.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Rejected> {
-        let setting = find(name).ok_or_else(|| Rejected::Missing(format!("the setting {name}")))?;
+        if overrides::REMOVED.contains(&name) {
+            return Ok(());
+        }
+        let setting = require(name)?;
         match value.filter(|value| !(*value == FROM_FILE && is_override(name))) {
             None => drop(self.settings.remove(name)),
             Some(value) => {
@@ -283,5 +291,18 @@ impl Catalog {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_removed_setting_is_unknown_but_can_be_replayed() {
+        for name in overrides::REMOVED {
+            assert!(require(name).is_err());
+            assert!(Catalog::default().set(name, Some("5")).is_ok());
+        }
     }
 }

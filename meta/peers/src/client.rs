@@ -1,6 +1,7 @@
 //! Outgoing calls to other proxies. Connections are opened on demand and pooled.
 
 use crate::cert_pinning;
+use crate::config::REPLY_BYTES_MAX;
 use crate::error::{CallRefused, PeerError};
 use crate::frame;
 use crate::identity::Identity;
@@ -31,7 +32,6 @@ struct Idle {
 /// The client side of the peer channel, with its connection pool.
 pub(crate) struct Outgoing {
     me: Identity,
-    reply_bytes_max: usize,
     idle: Mutex<HashMap<u64, Vec<Idle>>>,
 }
 
@@ -47,10 +47,9 @@ pub(crate) struct OutgoingCall<'a> {
 }
 
 impl Outgoing {
-    pub(crate) fn new(me: Identity, reply_bytes_max: usize) -> Self {
+    pub(crate) fn new(me: Identity) -> Self {
         Self {
             me,
-            reply_bytes_max,
             idle: Mutex::default(),
         }
     }
@@ -94,7 +93,7 @@ impl Outgoing {
 
     async fn exchange(&self, conn: &mut Conn, call: &OutgoingCall<'_>) -> io::Result<Vec<u8>> {
         frame::write(conn, call.request).await?;
-        let reply = frame::read(conn, self.reply_bytes_max).await?;
+        let reply = frame::read(conn, REPLY_BYTES_MAX).await?;
         reply.ok_or_else(|| io::Error::other("no reply was sent"))
     }
 

@@ -4,6 +4,11 @@ use serde::Deserialize;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+/// Concurrency limit for incoming calls, and separately for outgoing calls.
+pub(crate) const CALLS_MAX: usize = 64;
+/// Maximum size of one proxy's reply.
+pub(crate) const REPLY_BYTES_MAX: usize = 16 << 20;
+
 /// Settings of the peer channel. It is used only with `meta.endpoints`, since an embedded metadata node has
 /// one proxy.
 #[derive(Debug, Clone, Deserialize)]
@@ -19,10 +24,6 @@ pub struct PeersConfig {
     /// A schema change is aborted if a proxy has not replied for this long, or one of its workers has not
     /// loaded the new catalog.
     pub catalog_sync_timeout_ms: u64,
-    /// Maximum size of one proxy's reply, in bytes.
-    pub reply_bytes_max: usize,
-    /// Concurrency limit for incoming calls, and separately for outgoing calls.
-    pub calls_max: usize,
 }
 
 impl Default for PeersConfig {
@@ -32,8 +33,6 @@ impl Default for PeersConfig {
             advertise: None,
             call_timeout_ms: 1_000,
             catalog_sync_timeout_ms: 4_000,
-            reply_bytes_max: 16 << 20,
-            calls_max: 64,
         }
     }
 }
@@ -63,8 +62,6 @@ impl PeersConfig {
         let positive = [
             ("call_timeout_ms", self.call_timeout_ms),
             ("catalog_sync_timeout_ms", self.catalog_sync_timeout_ms),
-            ("reply_bytes_max", self.reply_bytes_max as u64),
-            ("calls_max", self.calls_max as u64),
         ];
         if let Some((name, _)) = positive.iter().find(|(_, n)| *n == 0) {
             return Err(PeersConfigError::Zero(name));
@@ -97,9 +94,9 @@ mod tests {
         assert!(with("proxy-1:3308").check().is_ok() && with("[::1]:9").check().is_ok());
         assert!(with("proxy-1").check().is_err() && with("proxy-1:0").check().is_err());
         let none = PeersConfig {
-            calls_max: 0,
+            call_timeout_ms: 0,
             ..Default::default()
         };
-        assert_eq!(none.check(), Err(PeersConfigError::Zero("calls_max")));
+        assert_eq!(none.check(), Err(PeersConfigError::Zero("call_timeout_ms")));
     }
 }

@@ -80,15 +80,13 @@ pub enum CallRefused {
         version: String,
     },
     /// Too many concurrent calls.
-    #[error("is already handling {limit} calls (peers.calls_max); retry")]
+    #[error("is already handling {limit} calls; retry")]
     Busy {
         /// The concurrency limit.
         limit: usize,
     },
     /// The reply would exceed the size limit.
-    #[error(
-        "has a reply of {bytes} bytes, which exceeds the limit of {limit} (peers.reply_bytes_max)"
-    )]
+    #[error("has a reply of {bytes} bytes, which exceeds the limit of {limit}")]
     TooLarge {
         /// Size of the reply, in bytes.
         bytes: usize,

@@ -5,7 +5,7 @@ pub(crate) mod shared_poll;
 
 use crate::call::{PeerCall, PeerReply, PollTask, Rpc};
 use crate::client::{Outgoing, OutgoingCall};
-use crate::config::PeersConfig;
+use crate::config::{CALLS_MAX, PeersConfig, REPLY_BYTES_MAX};
 use crate::error::{CallRefused, PeerError};
 use crate::identity::Identity;
 use crate::port::{OwnPort, PeerPortError};
@@ -134,9 +134,9 @@ impl Peers {
             is_alone: listener.is_none(),
             listener: Mutex::new(listener),
             handler: OnceLock::new(),
-            incoming_permits: Semaphore::new(config.calls_max),
-            outgoing: Outgoing::new(identity.clone(), config.reply_bytes_max),
-            outgoing_permits: Semaphore::new(config.calls_max),
+            incoming_permits: Semaphore::new(CALLS_MAX),
+            outgoing: Outgoing::new(identity.clone()),
+            outgoing_permits: Semaphore::new(CALLS_MAX),
             responsiveness: Mutex::default(),
             clean_polls: Mutex::default(),
             runtime: Handle::current(),
@@ -219,7 +219,7 @@ impl Peers {
     }
 
     /// Calls every registered proxy, including this one. Takes at most 1.5 times [`Self::call_timeout`] plus
-    /// the call's deliberate wait, or a multiple of that with more than `peers.calls_max` proxies.
+    /// the call's deliberate wait, or a multiple of that with more than `CALLS_MAX` proxies.
     pub async fn call_all<A: Rpc>(&self, rpc: A) -> PeerReplies<A::Reply> {
         let inner = self.0.clone();
         let replies = self.on_runtime(async move { inner.call_all(&rpc).await });
@@ -386,7 +386,7 @@ impl Inner {
         let request = Request {
             from: self.me.registered().incarnation,
             to: proxy.incarnation,
-            reply_bytes_max: self.config.reply_bytes_max,
+            reply_bytes_max: REPLY_BYTES_MAX,
             call: to_raw_value::<PeerCall>(&rpc.into()).map_err(invalid)?,
         };
         let request = serde_json::to_vec(&request).map_err(invalid)?;

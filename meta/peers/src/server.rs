@@ -3,6 +3,7 @@
 
 use crate::call::PeerCall;
 use crate::cert_pinning;
+use crate::config::{CALLS_MAX, REPLY_BYTES_MAX};
 use crate::error::CallRefused;
 use crate::frame;
 use crate::identity::fingerprint;
@@ -149,7 +150,7 @@ async fn serve_requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str)
             _ = tls.read(&mut more) => return Ok(()),
         };
         let must_close = matches!(reply, Reply::Refused(CallRefused::NotRegistered));
-        let bytes = encode(inner, &reply, request.reply_bytes_max)?;
+        let bytes = encode(&reply, request.reply_bytes_max)?;
         let written = tokio::time::timeout(WRITE_TIME, frame::write(&mut tls, &bytes)).await;
         written.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
         if must_close {
@@ -158,13 +159,9 @@ async fn serve_requests(inner: &Inner, mut tls: TlsStream<TcpStream>, key: &str)
     }
 }
 
-fn encode(
-    inner: &Inner,
-    reply: &Reply<crate::PeerReply>,
-    caller_limit: usize,
-) -> serde_json::Result<Vec<u8>> {
+fn encode(reply: &Reply<crate::PeerReply>, caller_limit: usize) -> serde_json::Result<Vec<u8>> {
     let bytes = serde_json::to_vec(reply)?;
-    let limit = caller_limit.min(inner.config.reply_bytes_max);
+    let limit = caller_limit.min(REPLY_BYTES_MAX);
     if bytes.len() <= limit {
         return Ok(bytes);
     }
@@ -188,8 +185,7 @@ async fn dispatch(inner: &Inner, request: &Request, key: &str) -> Reply<crate::P
         return Reply::Refused(CallRefused::UnknownCall { version });
     };
     let Ok(_permit) = inner.incoming_permits.try_acquire() else {
-        let limit = inner.config.calls_max;
-        return Reply::Refused(CallRefused::Busy { limit });
+        return Reply::Refused(CallRefused::Busy { limit: CALLS_MAX });
     };
     match inner.handler.get() {
         Some(handler) => Reply::Success(handler.handle(call).await),

@@ -13,8 +13,7 @@ area! {
 
     /// Each prepared statement uses memory in the proxy until it is closed.
     TooManyPrepared { max: usize } = ER_MAX_PREPARED_STMT_COUNT_REACHED, Mistake, No:
-        "Can't create more than {max} prepared statements (proxy.prepared_per_session_max); close unused \
-         statements";
+        "Can't create more than {max} prepared statements in one session; close unused statements";
 
     /// The limit applies to the estimated memory of the texts and plans of all prepared statements of a
     /// session.

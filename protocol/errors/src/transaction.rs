@@ -49,11 +49,11 @@ area! {
     CommitFailed { cause: String } = ER_ERROR_DURING_COMMIT, Aborted, Transaction:
         "COMMIT failed, and the transaction was rolled back on every shard: {cause}";
 
-    /// A shard failed between the first and the last COMMIT of a `best_effort` transaction, so the
+    /// A shard failed between the first and the last COMMIT of a `LOCK TABLES` transaction, so the
     /// transaction may be partially committed. The proxy also logs this as an error.
     PartiallyCommitted { committed: NameList, refused: NameList, unknown: NameList }
         = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
-        "COMMIT in mode best_effort: committed on {committed}; not committed on {refused}; unknown on \
+        "COMMIT could not be atomic: committed on {committed}; not committed on {refused}; unknown on \
          {unknown}. Check the data before retrying the transaction";
 
     /// The connection to the coordinator shard failed before it acknowledged COMMIT, and the proxy could not

@@ -73,8 +73,8 @@ area! {
         "Column {column} of {table} is part of a unique key and has bytes that are not characters of its \
          character set; use a binary column for such values";
 
-    /// A row and its entries in global indexes must commit atomically, which the modes `single` and
-    /// `best_effort` do not provide.
+    /// A row and its entries in global indexes must commit atomically, which the mode `single` does not
+    /// provide.
     GlobalIndexMode { table: String, mode: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This write changes a global unique index of {table}, which transaction mode {mode} cannot commit \
          atomically; use mode auto, or declare the key with TRUST UNIQUE";

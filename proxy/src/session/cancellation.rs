@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(super) const KILL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) fn grace(worker: &Worker) -> Duration {
-    Duration::from_millis(worker.shared.pool.kill_grace_ms)
+    Duration::from_millis(worker.shared.pool.connect_timeout_ms) * 2 / 3
 }
 
 pin_project! {

@@ -16,8 +16,7 @@ impl Session {
     pub(crate) fn watch_lock_waits_on(&mut self, target: Option<ShardId>) -> Option<Watch> {
         let all = &self.worker.lock_waits;
         let branches = &mut self.branches;
-        let may_deadlock =
-            all.is_on() && branches.iter().nth(1).is_some() && branches.in_transaction();
+        let may_deadlock = branches.iter().nth(1).is_some() && branches.in_transaction();
         may_deadlock.then(|| branches.watched_by(all, self.client.info.id, target))
     }
 }
@@ -26,7 +25,7 @@ impl Branches {
     /// Registers a multi-step statement again with the branches that it has now.
     pub(crate) fn follow_lock_waits(&mut self, all: &Rc<LockWaits>, session: u32) {
         let count = self.iter().count();
-        if count > 1 && all.is_on() && !self.watch.as_ref().is_some_and(|w| w.covers(count)) {
+        if count > 1 && !self.watch.as_ref().is_some_and(|w| w.covers(count)) {
             self.watch = Some(self.watched_by(all, session, None));
         }
     }

@@ -17,6 +17,8 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use wire::cached_columns::SentColumns;
 
+/// Maximum prepared statements of a session.
+const STATEMENTS_MAX: usize = 4_096;
 /// Maximum estimated memory of the prepared statements of one session.
 const BYTES_MAX: usize = 256 << 20;
 
@@ -80,8 +82,9 @@ pub(crate) struct PreparedText {
 }
 
 /// All prepared statements of a session.
+#[derive(Default)]
 pub(crate) struct Statements {
-    /// SQL PREPARE statements by lower-case name; at most `prepared_per_session_max`.
+    /// SQL PREPARE statements by lower-case name; at most [`STATEMENTS_MAX`].
     pub texts: HashMap<String, PreparedText>,
     pub long: PendingLongData,
     by_id: HashMap<u32, Rc<ClientStatement>>,
@@ -90,23 +93,9 @@ pub(crate) struct Statements {
     next: u32,
     /// The id of the most recently prepared statement; `None` after a failed prepare.
     last: Option<u32>,
-    max: usize,
 }
 
 impl Statements {
-    /// Creates an empty set for at most `max` statements.
-    pub(crate) fn new(max: usize) -> Self {
-        Self {
-            texts: HashMap::new(),
-            long: PendingLongData::default(),
-            by_id: HashMap::new(),
-            bytes: 0,
-            next: 1,
-            last: None,
-            max,
-        }
-    }
-
     /// Deallocates all statements.
     pub(crate) fn clear(&mut self) {
         self.texts.clear();
@@ -127,8 +116,11 @@ impl Statements {
     }
 
     fn check_limits(&self, count: usize, more_bytes: usize) -> Result<(), ExecError> {
-        if count >= self.max {
-            return Err(PrepareError::TooManyPrepared { max: self.max }.into());
+        if count >= STATEMENTS_MAX {
+            return Err(PrepareError::TooManyPrepared {
+                max: STATEMENTS_MAX,
+            }
+            .into());
         }
         let texts = self.texts.iter().map(|(name, t)| name.len() + t.text.len());
         if self.bytes + texts.sum::<usize>() + more_bytes > BYTES_MAX {

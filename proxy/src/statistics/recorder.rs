@@ -164,11 +164,7 @@ impl Recorder {
             );
         }
         let mut digests = self.digests.borrow_mut();
-        match running
-            .digest
-            .as_ref()
-            .filter(|_| self.shared.config.digests)
-        {
+        match running.digest.as_ref() {
             Some(digest) => digests.add(digest, measurement),
             None => digests.add_other(measurement),
         }
@@ -204,7 +200,7 @@ impl Recorder {
         rng ^= rng >> 7;
         rng ^= rng << 17;
         self.rng.set(rng);
-        self.shared.config.digests && (rng >> 32).is_multiple_of(PARTITION_SAMPLE_RATE)
+        (rng >> 32).is_multiple_of(PARTITION_SAMPLE_RATE)
     }
 
     /// Returns true if the slow log's rate limit allows another statement in this second.

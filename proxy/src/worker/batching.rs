@@ -8,6 +8,8 @@
 use super::scheduling::{self, Cores};
 use std::cell::Cell;
 
+/// The mean number of statements in flight from which batching pays off.
+const FROM_STATEMENTS: f32 = 6.0;
 /// The moving average of statements in flight covers about this many statements.
 const MEAN_OVER: f32 = 32.0;
 
@@ -28,12 +30,11 @@ pub(crate) struct Batching {
 pub(crate) struct InFlight<'b>(&'b Batching);
 
 impl Batching {
-    /// Creates the state for the calling thread. Batching is disabled if `from` is 0 or an operator has set
-    /// the thread's policy.
-    pub(crate) fn new(from: u16, place: (usize, usize)) -> Self {
-        let may = from > 0 && scheduling::is_ordinary();
+    /// Creates the state for the calling thread. Batching is disabled if an operator has set its policy.
+    pub(crate) fn new(place: (usize, usize)) -> Self {
+        let may = scheduling::is_ordinary();
         Self {
-            from: if may { from.into() } else { f32::INFINITY },
+            from: if may { FROM_STATEMENTS } else { f32::INFINITY },
             place,
             in_flight: Cell::new(0),
             mean: Cell::new(0.0),
@@ -114,11 +115,11 @@ mod tests {
         let all = Cores::of_process().unwrap();
         let cores = all.0.len();
         let now = || Cores::of_this_thread().unwrap();
-        let one_too_many = Batching::new(8, (0, cores + 1));
+        let one_too_many = Batching::new((0, cores + 1));
         rush(&one_too_many);
         assert_eq!(now(), all);
         one_too_many.decay_load();
-        let last = Batching::new(8, (cores - 1, cores));
+        let last = Batching::new((cores - 1, cores));
         rush(&last);
         assert_eq!(now().0, all.0[cores - 1..]);
         let started = std::thread::spawn(move || (reset_affinity(), now()));
@@ -130,9 +131,8 @@ mod tests {
     #[test]
     fn a_thread_batches_only_under_load() {
         scheduling::set_batch(false);
-        rush(&Batching::new(0, (0, 0)));
         assert!(scheduling::is_ordinary());
-        let batching = Batching::new(8, (0, 0));
+        let batching = Batching::new((0, 0));
         rush(&batching);
         assert!(!scheduling::is_ordinary());
         (0..100).for_each(|_| drop(batching.begin()));

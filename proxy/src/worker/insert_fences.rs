@@ -1,6 +1,7 @@
 //! Drops the insert fences ([`schema::insert_fence`]) that a schema change makes obsolete.
 
 use super::Worker;
+use crate::config::DDL_TIMEOUT;
 use catalog::{Capability, ShardId, TableName};
 use schema::insert_fence;
 use schema::partition::plan::PartitionPlan;
@@ -36,9 +37,8 @@ impl Worker {
         let change = &plan.task.change;
         let is_new = |shard: &&ShardId| !change.before.shards().contains(shard);
         for shard in change.after.shards().iter().filter(is_new) {
-            let limit = self.shared.config.ddl_wait_ms.millis();
             let dropped =
-                tokio::time::timeout(limit, self.drop_insert_fences(*shard, &plan.objects));
+                tokio::time::timeout(DDL_TIMEOUT, self.drop_insert_fences(*shard, &plan.objects));
             if !matches!(dropped.await, Ok(Ok(()))) {
                 let shard = self.catalog().shard_name(*shard).to_string();
                 tracing::warn!(shard, "cannot drop the triggers that refuse direct inserts");

@@ -1,7 +1,7 @@
 //! Tracks the statements that may be part of a cross-shard deadlock: those whose transaction has branches on
 //! more than one shard. Single-shard transactions are left to their server, which sees all of their waits.
 //!
-//! Most statements only enter and leave the list. Once one has run for `pool.deadlock_check_after_ms`, the
+//! Most statements only enter and leave the list. Once one has run for `CHECK_AFTER`, the
 //! proxy builds the wait-for graph (`crate::deadlocks`).
 
 use catalog::ShardId;
@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
+/// Run time after which a statement is checked for cross-shard deadlocks.
+pub(crate) const CHECK_AFTER: Duration = Duration::from_millis(100);
 /// Width of the counter in a statement's number; the higher bits hold the worker's index.
 const COUNT_BITS: u32 = 48;
 
@@ -57,9 +59,7 @@ pub(crate) struct LockWaits {
     list: RefCell<BTreeMap<u64, Watched>>,
     next: Cell<u64>,
     is_polling: Cell<bool>,
-    /// The poll interval; zero disables cross-shard deadlock detection.
-    after: Duration,
-    /// Notified when a statement has run for `after`.
+    /// Notified when a statement has run for [`CHECK_AFTER`].
     slow: Arc<Notify>,
 }
 
@@ -81,19 +81,13 @@ pub(crate) async fn was_victim(watch: Option<Watch>) -> bool {
 
 impl LockWaits {
     /// Creates an empty list for the worker with this index.
-    pub(super) fn new(index: usize, after: Duration, slow: Arc<Notify>) -> Rc<Self> {
+    pub(super) fn new(index: usize, slow: Arc<Notify>) -> Rc<Self> {
         Rc::new(Self {
             list: RefCell::default(),
             next: Cell::new((index as u64) << COUNT_BITS),
             is_polling: Cell::new(false),
-            after,
             slow,
         })
-    }
-
-    /// Returns false if cross-shard deadlocks are left to the servers' lock wait timeouts.
-    pub(crate) fn is_on(&self) -> bool {
-        !self.after.is_zero()
     }
 
     /// Tracks a statement that runs on `leases`, in a transaction that has changed `changed` rows.
@@ -145,7 +139,7 @@ impl LockWaits {
     /// Polls the list for slow statements until it is empty.
     async fn poll_list(self: Rc<Self>) {
         loop {
-            tokio::time::sleep(self.after).await;
+            tokio::time::sleep(CHECK_AFTER).await;
             let mut list = self.list.borrow_mut();
             if list.is_empty() {
                 self.is_polling.set(false);

@@ -4,6 +4,7 @@
 //! one at a time, so each change happens once.
 
 use super::Worker;
+use crate::config::DDL_TIMEOUT;
 use catalog::partition_job::PartitionCommand;
 use catalog::temporal::DateTime;
 use catalog::{Catalog, Command, JobOrigin, JobState, NewJob, NewJobKind, Table};
@@ -99,8 +100,7 @@ impl Worker {
             let mut conn = txn::undo::driver::connect(handle.privileged_login()).await?;
             rows::utc_time(&mut conn).await
         };
-        let limit = self.shared.config.ddl_wait_ms.millis();
-        tokio::time::timeout(limit, read).await.ok()?.ok()?
+        tokio::time::timeout(DDL_TIMEOUT, read).await.ok()?.ok()?
     }
 
     /// Hands a change to the job runner. Returns true if a job has started.

@@ -12,6 +12,8 @@ use shard::{ConnClass, Pipeline, Profile, Settings, ShardPool};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+/// After a statement has stalled its pipeline for this long, those queued behind it run elsewhere.
+const STALL_MAX: Duration = Duration::from_secs(1);
 /// Delay before retrying after a pipeline failed to get a connection. Statements use leases meanwhile.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -144,8 +146,7 @@ impl Worker {
             return None;
         }
         entry.opened = Some(Instant::now());
-        let stall = Duration::from_millis(self.shared.pool.pipeline_stall_ms);
-        let pipe = Pipeline::open(pool.clone(), entry.profile.clone(), stall);
+        let pipe = Pipeline::open(pool.clone(), entry.profile.clone(), STALL_MAX);
         entry.pipes.push(pipe);
         entry.pipes.iter().min_by_key(|p| p.depth()).cloned()
     }

@@ -7,8 +7,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// A profile's pipelines are closed after this long without a request, or after `pool.idle_s` if that is
-/// shorter.
+/// A profile's pipelines are closed after this long without a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// The pipelines of one session profile to one shard.
@@ -47,12 +46,11 @@ impl Pipelines {
     }
 
     /// Closes the pipelines that have been idle for too long.
-    pub(super) fn close_idle(&self, idle: Duration) {
-        let idle = idle.min(IDLE_MAX);
+    pub(super) fn close_idle(&self) {
         for all in self.by_instance.borrow_mut().values_mut() {
             all.retain_mut(|p| {
                 p.pipes.retain(|p| !p.is_closed());
-                let used = p.last_use().is_some_and(|t| t.elapsed() < idle);
+                let used = p.last_use().is_some_and(|t| t.elapsed() < IDLE_MAX);
                 if !used {
                     p.close();
                 }

@@ -169,9 +169,8 @@ impl Worker {
         for p in pools.values() {
             p.pool.close_idle();
         }
-        let idle = self.shared.pool.idle_s.secs();
-        self.pipelines.close_idle(idle);
-        self.cuts.close_idle(idle);
+        self.pipelines.close_idle();
+        self.cuts.close_idle();
     }
 
     /// Returns the numbers of connections and waiting statements, by shard.

@@ -70,11 +70,9 @@ impl ServerConn {
 /// Kills the statement that a thread is running, over a new connection.
 pub async fn kill_query(login: &Login, thread_id: u32) -> Result<(), ShardError> {
     let class = ConnClass::default();
-    let mut login = login.clone();
-    login.timeouts.connect = login.timeouts.connect.min(login.timeouts.kill);
     // Boxed, because this future is embedded in that of every wait for a statement.
     let kill = async {
-        let mut conn = ServerConn::connect(&login, class, Rc::default(), 1).await?;
+        let mut conn = ServerConn::connect(login, class, Rc::default(), 1).await?;
         conn.kill_query(thread_id).await
     };
     Box::pin(kill).await

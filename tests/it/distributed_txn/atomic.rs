@@ -78,6 +78,14 @@ async fn session_selects_its_transaction_mode() {
         let (code, text) = error_of(&mut c, bad).await;
         assert!([1231, 1193, 1235].contains(&code), "{bad}: {text}");
     }
+    for mode in ["best_effort", "one_phase"] {
+        let set = format!("SET shardwright_transaction_mode = {mode}");
+        let (code, text) = error_of(&mut c, &set).await;
+        assert!(
+            code == 1231 && text.contains("auto, xa, compensating or single"),
+            "{text}"
+        );
+    }
     c.query_drop("SET shardwright_transaction_mode = single")
         .await
         .unwrap();
@@ -109,7 +117,7 @@ async fn session_selects_its_transaction_mode() {
         1568
     );
     c.query_drop("COMMIT").await.unwrap();
-    for chosen in ["best_effort", "xa", "'XA'", "DEFAULT"] {
+    for chosen in ["auto", "xa", "'XA'", "DEFAULT"] {
         c.query_drop(format!(
             "SET SESSION shardwright_transaction_mode = {chosen}"
         ))

@@ -96,11 +96,8 @@ impl BoxOffice {
             let mut found = self.lose_locks_before_commit().await;
             found.extend(self.release_locks_last().await);
             found.extend(self.lose_locks_during_a_statement().await);
-            // This mode prepares nothing, and pings every branch.
-            if *mode != "best_effort" {
-                found.extend(self.lose_locks_during_prepare().await);
-                found.extend(self.lose_a_plain_read().await);
-            }
+            found.extend(self.lose_locks_during_prepare().await);
+            found.extend(self.lose_a_plain_read().await);
             failures.extend(found.iter().map(|failure| format!("{mode}: {failure}")));
         }
         assert!(failures.is_empty(), "{failures:#?}");
@@ -230,7 +227,7 @@ async fn commit_needs_the_locks_of_every_branch() {
     }
     let client = connect(cluster.port).await;
     BoxOffice { client, shards }
-        .check(&["xa", "compensating", "best_effort"])
+        .check(&["xa", "compensating"])
         .await;
     cluster.stop();
 }

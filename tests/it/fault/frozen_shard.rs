@@ -259,8 +259,8 @@ async fn waits_end_when_a_frozen_shard_is_marked_down() {
 
 /// Short timeouts for every wait, with health checks that never mark the shard down, so that each timeout is
 /// tested alone.
-const LIMITS: &str = "down_after_ms = 600000\nconnect_timeout_ms = 1500\nkill_timeout_ms = 1500\n\
-                      ping_timeout_ms = 1500\ncommit_timeout_ms = 1500\ninternal_statement_timeout_ms = 1500";
+const LIMITS: &str = "down_after_ms = 600000\nconnect_timeout_ms = 1500\n\
+                      commit_timeout_ms = 1500\ninternal_statement_timeout_ms = 1500";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_wait_for_a_frozen_shard_has_a_timeout() {
@@ -321,7 +321,7 @@ async fn every_wait_for_a_frozen_shard_has_a_timeout() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn kill_and_disconnect_end_waits_for_a_frozen_shard() {
     // Disable the timeouts, so that a statement or COMMIT would wait forever.
-    let pool = "down_after_ms = 600000\nkill_timeout_ms = 1000\ncommit_timeout_ms = 600000\n\
+    let pool = "down_after_ms = 600000\ncommit_timeout_ms = 600000\n\
                 connect_timeout_ms = 1000";
     let env = Fixture::new("let-go", pool).await;
     let [one, two] = env.keys;
@@ -377,8 +377,8 @@ async fn kill_and_disconnect_end_waits_for_a_frozen_shard() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn interrupted_two_shard_commit_stays_rolled_back_after_the_shard_resumes() {
-    let pool = "down_after_ms = 600000\nkill_timeout_ms = 1000\ncommit_timeout_ms = 600000\n\
-                ping_timeout_ms = 600000\nconnect_timeout_ms = 1000";
+    let pool = "down_after_ms = 600000\ncommit_timeout_ms = 600000\n\
+                connect_timeout_ms = 1000";
     let env = Fixture::new("two-shards", pool).await;
     let mut healthy = env.client().await;
     for kill in ["KILL QUERY", "KILL", "leave"] {
@@ -417,7 +417,7 @@ async fn interrupted_two_shard_commit_stays_rolled_back_after_the_shard_resumes(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gather_ends_when_a_shard_freezes_midway() {
-    let pool = "down_after_ms = 6000\nconnect_timeout_ms = 1000\nkill_grace_ms = 500";
+    let pool = "down_after_ms = 6000\nconnect_timeout_ms = 1000";
     let env = Fixture::new("frozen-copies", pool).await;
     let mut c = env.client().await;
     let mut healthy = env.client().await;
@@ -437,7 +437,7 @@ async fn gather_ends_when_a_shard_freezes_midway() {
     poll_number(&mut shard, WAITING, |n| n > 1).await;
     let frozen = env.freeze();
     run(&mut healthy, &[&kill]).await;
-    // The shard does not stop the statement within kill_grace_ms, so its connection and transaction are
+    // The shard does not stop the statement within the grace period, so its connection and transaction are
     // dropped.
     assert_eq!(killed.await.unwrap(), Some(1213));
     assert!(lookup_task.await.unwrap().is_some());

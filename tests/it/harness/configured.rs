@@ -148,7 +148,6 @@ impl ProxyProcess {
             .command(crate::harness::binaries::SHARDWRIGHT)
             .args(["proxy", "--config", file.to_str().unwrap()])
             .env("SHARDWRIGHT_ADMIN__CONNECTIONS_MAX", "20")
-            .env("SHARDWRIGHT_ADMIN__HEADER_TIMEOUT_MS", "1000")
             .envs(settings.iter().copied())
             .spawn()
             .unwrap();

@@ -23,9 +23,7 @@ async fn commit_needs_the_locks_of_every_branch() {
     let configured = Vec::from_iter(servers.iter().map(shard));
     let proxy = ProxyProcess::start("mysql-lost-locks-proxy", &configured, &users());
     let client = connect_as(proxy.port, "sha2", PASSWORD).await;
-    BoxOffice { client, shards }
-        .check(&["xa", "best_effort"])
-        .await;
+    BoxOffice { client, shards }.check(&["xa"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -32,7 +32,6 @@ async fn missing_backups_and_disk_space_are_reported() {
     }];
     let settings = [
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", token.as_str()),
-        ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
         ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "1"),
         ("SHARDWRIGHT_ALERTS__INSPECT_MINUTES", "0"),

@@ -73,7 +73,6 @@ async fn webhook_is_called_when_an_alert_fires_and_resolves() {
         "alerting",
         &[
             ("SHARDWRIGHT_ALERTS__WEBHOOK", &url),
-            ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
             ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
             ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
             ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),
@@ -165,7 +164,6 @@ async fn alerts_are_emailed_unless_silenced() {
     );
     let settings = [
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", token.as_str()),
-        ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
         ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
         ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),
@@ -236,7 +234,6 @@ async fn hanging_alert_receiver_does_not_delay_the_others() {
     );
     let settings = [
         ("SHARDWRIGHT_ALERTS__WEBHOOK", url.as_str()),
-        ("SHARDWRIGHT_ALERTS__INTERVAL_S", "1"),
         ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
         ("SHARDWRIGHT_ALERTS__ERROR_PERCENT", "20"),
         ("SHARDWRIGHT_ALERTS__DISK_PERCENT", "0"),

@@ -26,6 +26,11 @@ async fn cluster_settings_override_the_file_and_sighup_reloads_it() {
     let set = |args: &[&str]| ctl_ok(first, &[&["settings", "set"], args].concat());
     until_value(second.admin, "pool.wait_ms", 700).await;
     refused(first, &["settings", "set", "pool.wait_ms", "0"], "1 to ");
+    refused(
+        first,
+        &["settings", "set", "pool.idle_s", "5"],
+        "the setting pool.idle_s",
+    );
     set(&["pool.wait_ms", "50"]);
     until_value(first.admin, "pool.wait_ms", 50).await;
     until_value(second.admin, "pool.wait_ms", 50).await;
@@ -34,24 +39,24 @@ async fn cluster_settings_override_the_file_and_sighup_reloads_it() {
     let text = std::fs::read_to_string(second.file()).unwrap();
     let changed = text.replace(
         "wait_ms = 700",
-        "wait_ms = 800\nidle_s = 77\nkill_timeout_ms = 1",
+        "wait_ms = 800\nslow_client_ms = 77\ncommit_timeout_ms = 1",
     );
     std::fs::write(&file, &changed).unwrap();
     signal("-HUP", second.pid());
-    until_value(second.admin, "pool.idle_s", 77).await;
+    until_value(second.admin, "pool.slow_client_ms", 77).await;
     until_value(second.admin, "pool.wait_ms", 50).await;
     until_metric(second.admin, "restart_keys", 1).await;
 
     std::fs::write(
         &file,
-        changed.replace("idle_s = 77", "idle_s = 88\nmisspelt = 1"),
+        changed.replace("slow_client_ms = 77", "slow_client_ms = 88\nmisspelt = 1"),
     )
     .unwrap();
     signal("-HUP", second.pid());
     until_metric(second.admin, "reload_failed", 1).await;
     set(&["pool.wait_ms"]);
     until_value(second.admin, "pool.wait_ms", 800).await;
-    until_value(second.admin, "pool.idle_s", 77).await;
+    until_value(second.admin, "pool.slow_client_ms", 77).await;
     assert_eq!(
         json(first, &["settings", "describe", "pool.wait_ms"])[0]["value"],
         "file"
@@ -59,7 +64,7 @@ async fn cluster_settings_override_the_file_and_sighup_reloads_it() {
 
     std::fs::write(&file, text).unwrap();
     signal("-HUP", second.pid());
-    until_value(second.admin, "pool.idle_s", 300).await;
+    until_value(second.admin, "pool.slow_client_ms", 5_000).await;
     until_metric(second.admin, "reload_failed", 0).await;
     until_metric(second.admin, "restart_keys", 0).await;
     run(&mut c, &["DO 1"]).await;

@@ -62,7 +62,7 @@ async fn slow_requests_block_neither_probes_nor_administrators() {
         ("SHARDWRIGHT_ADMIN__TOKEN_FILE", token_file.as_str()),
         ("SHARDWRIGHT_ADMIN__CONNECTIONS_MAX", "256"),
         // As if the clients sent one more byte before each timeout.
-        ("SHARDWRIGHT_ADMIN__HEADER_TIMEOUT_MS", "3600000"),
+        ("SHARDWRIGHT_PROXY__HANDSHAKE_TIMEOUT_MS", "3600000"),
     ];
     let servers = servers_of(xa_cluster(), 1);
     let proxy = ProxyProcess::start_with_env("slow-requests", &servers, &users(), &settings);

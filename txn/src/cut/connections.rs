@@ -10,6 +10,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// Connections are closed after this time without use, as are those to a removed shard.
+const IDLE_TIME: Duration = Duration::from_secs(60);
+
 /// The connections that one cut uses, by shard.
 pub(super) type ShardConns = BTreeMap<ShardId, ServerConn>;
 
@@ -79,10 +82,10 @@ impl IdleConns {
             .extend(clean.map(|(shard, conn)| (shard, conn, now)));
     }
 
-    /// Closes the connections that have been idle for longer than `limit`.
-    pub(super) fn close_idle(&self, limit: Duration) {
+    /// Closes the connections that have been idle for too long.
+    pub(super) fn close_idle(&self) {
         self.idle
             .borrow_mut()
-            .retain(|(.., since)| since.elapsed() < limit);
+            .retain(|(.., since)| since.elapsed() < IDLE_TIME);
     }
 }

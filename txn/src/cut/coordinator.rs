@@ -89,9 +89,9 @@ impl CutCoordinator {
         })
     }
 
-    /// Closes the connections that have been idle for longer than `limit`.
-    pub fn close_idle(&self, limit: Duration) {
-        self.conns.close_idle(limit);
+    /// Closes the connections that have been idle for too long.
+    pub fn close_idle(&self) {
+        self.conns.close_idle();
     }
 
     /// Makes one attempt to hold the commits of `scope`. They wait until the window is closed, so the caller

@@ -23,8 +23,6 @@ use supervisor::Backoff;
 const ATTEMPTS: u32 = 8;
 /// Delay between attempts, which gives recovery time to finish.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// Connections are closed after this time without use, as are those to a removed shard.
-const IDLE_TIME: Duration = Duration::from_secs(60);
 
 /// The state of all shards at a cut.
 #[derive(Default)]
@@ -62,7 +60,7 @@ impl PositionReader {
     /// # Errors
     /// The reason why the last of a few attempts failed.
     pub async fn read(&mut self, catalog: &Catalog) -> Result<CutPositions, CutError> {
-        self.cuts.close_idle(IDLE_TIME);
+        self.cuts.close_idle();
         let mut retries = Backoff::fixed(RETRY_DELAY).attempts(ATTEMPTS);
         loop {
             let positions = self.attempt(catalog).await;

@@ -12,18 +12,10 @@ pub struct AlertsConfig {
     pub webhook: Option<String>,
     /// E-mail notification settings.
     pub email: Option<EmailConfig>,
-    /// Interval between alert evaluations.
-    pub interval_s: u64,
     /// How long a condition must persist before its alert fires.
     pub pending_period_s: OnlineValue,
     /// Threshold for the percentage of failing statements.
     pub error_percent: OnlineValue,
-    /// Threshold for slow statements per minute.
-    pub slow_per_minute: OnlineValue,
-    /// Threshold for the age of an in-doubt distributed transaction.
-    pub in_doubt_ms: OnlineValue,
-    /// Threshold for the age of an unfinished job.
-    pub job_minutes: OnlineValue,
     /// Threshold for the lag of a replica.
     pub replica_lag_s: OnlineValue,
     /// Threshold for the age of the last restore point, while binlogs are archived.
@@ -41,12 +33,8 @@ impl Default for AlertsConfig {
         Self {
             webhook: None,
             email: None,
-            interval_s: 10,
             pending_period_s: 30.into(),
             error_percent: 5.into(),
-            slow_per_minute: 60.into(),
-            in_doubt_ms: 5_000.into(),
-            job_minutes: 60.into(),
             replica_lag_s: 30.into(),
             restore_point_s: crate::backups::RESTORE_POINT_S.into(),
             backup_days: crate::backups::BACKUP_DAYS,

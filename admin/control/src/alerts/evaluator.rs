@@ -13,6 +13,12 @@ use stats::LoadTotals;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Slow statements per minute that raise an alert.
+const SLOW_STATEMENTS_MIN: u64 = 60;
+/// Age from which an in-doubt transaction is reported.
+const IN_DOUBT_MS: u64 = 5_000;
+/// Age from which an unfinished job is reported.
+const JOB_STUCK_MS: u64 = 3_600_000;
 /// Name prefix of the counter of statements waiting for a connection; the shard name follows.
 const POOL_WAITING_PREFIX: &str = "pool_waiting_";
 /// Window over which rates are computed, in seconds.
@@ -51,10 +57,10 @@ impl Evaluator {
         shards(cluster, &mut out);
         replication(cluster, &mut out);
         load(cluster, config, &mut out).await;
-        in_doubt(&counters, config, &mut out);
+        in_doubt(&counters, &mut out);
         pools(&counters, &mut out);
         out.extend(overload(cluster));
-        jobs(cluster, config, &mut out).await;
+        jobs(cluster, &mut out).await;
         backups(cluster, config, now_ms, &mut out).await;
         out.extend(self.disks.conditions(cluster, config).await);
         for t in &mut out {
@@ -199,10 +205,10 @@ fn unordered_ids(counters: &CounterList, out: &mut Vec<AlertCondition>) {
     }
 }
 
-fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
+fn in_doubt(counters: &CounterList, out: &mut Vec<AlertCondition>) {
     let oldest = counters.proxies.iter().map(|p| p.prepared_oldest_ms).max();
     let oldest = oldest.unwrap_or_default();
-    if config.in_doubt_ms.get() > 0 && oldest > config.in_doubt_ms.get() {
+    if oldest > IN_DOUBT_MS {
         let text = format!(
             "a transaction has been in doubt for {} s: its coordinator shard is unavailable, and its rows \
              stay locked until that shard is back",
@@ -226,16 +232,13 @@ fn in_doubt(counters: &CounterList, config: &AlertsConfig, out: &mut Vec<AlertCo
     }
 }
 
-async fn jobs(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondition>) {
-    if config.job_minutes.get() == 0 {
-        return;
-    }
+async fn jobs(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
     let catalog = cluster.catalog();
     for id in catalog.jobs.keys() {
         let text =
             "the job has not finished: shardctl job show reports its progress and its last error";
         out.push(AlertCondition {
-            pending_ms: config.job_minutes.get() * 60_000,
+            pending_ms: JOB_STUCK_MS,
             ..condition("JobStuck", format!("job {}", id.0), false, text)
         });
     }
@@ -285,7 +288,7 @@ async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
         let text = format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
         out.push(condition("ManyErrors", "statements", false, text));
     }
-    if config.slow_per_minute.get() > 0 && sum.slow >= config.slow_per_minute.get() {
+    if sum.slow >= SLOW_STATEMENTS_MIN {
         let text = format!(
             "{} slow statements in the last minute; see the dashboard (Slow SQL)",
             sum.slow

@@ -13,6 +13,16 @@ const fn key(name: &'static str, min: u64, max: u64, help: &'static str) -> Sett
     integer(name, min, max, FROM_FILE, help)
 }
 
+/// Former settings. A stored log may still change them, and must reach the same epochs when it is replayed.
+pub(super) const REMOVED: &[&str] = &[
+    "proxy.read_timeout_s",
+    "proxy.ddl_wait_ms",
+    "pool.idle_s",
+    "alerts.slow_per_minute",
+    "alerts.in_doubt_ms",
+    "alerts.job_minutes",
+];
+
 /// The settings that override a configuration key.
 pub const OVERRIDES: &[Setting] = &[
     key(
@@ -46,12 +56,6 @@ pub const OVERRIDES: &[Setting] = &[
         "Time after which a client that reads nothing is disconnected; for new sessions.",
     ),
     key(
-        "proxy.read_timeout_s",
-        1,
-        YEAR_S,
-        "Time for a client to send a requested file or password; for new sessions.",
-    ),
-    key(
         "proxy.shutdown_delay_s",
         0,
         3_600,
@@ -68,12 +72,6 @@ pub const OVERRIDES: &[Setting] = &[
         0,
         DAY_MS,
         "Time a statement is buffered during a resharding cutover.",
-    ),
-    key(
-        "proxy.ddl_wait_ms",
-        100,
-        DAY_MS,
-        "Time DDL waits for in-doubt transactions, catalog updates and cleanup.",
     ),
     key(
         "pool.connections_per_shard",
@@ -98,12 +96,6 @@ pub const OVERRIDES: &[Setting] = &[
         1,
         DAY_MS,
         "Time a client may leave its result unread while others wait for its connection.",
-    ),
-    key(
-        "pool.idle_s",
-        1,
-        YEAR_S,
-        "Time after which an idle shard connection is closed.",
     ),
     key(
         "pool.gather_bytes_max",
@@ -194,24 +186,6 @@ pub const OVERRIDES: &[Setting] = &[
         0,
         100,
         "Alert threshold for failing statements; 0 disables the alert.",
-    ),
-    key(
-        "alerts.slow_per_minute",
-        0,
-        SIZE_MAX,
-        "Alert threshold for slow statements; 0 disables the alert.",
-    ),
-    key(
-        "alerts.in_doubt_ms",
-        0,
-        DAY_MS,
-        "Alert threshold for the age of an in-doubt transaction; 0 disables the alert.",
-    ),
-    key(
-        "alerts.job_minutes",
-        0,
-        1_000_000,
-        "Alert threshold for the age of an unfinished job; 0 disables the alert.",
     ),
     key(
         "alerts.replica_lag_s",

@@ -327,26 +327,23 @@ async fn an_impostor_at_the_address_is_not_called() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_reply_is_refused_by_either_side() {
+async fn a_large_reply_is_refused() {
     let service = Service::default();
-    let small = PeersConfig {
-        reply_bytes_max: 2_000,
+    let patient = PeersConfig {
+        call_timeout_ms: 600_000,
         ..config()
     };
-    let big = || Fake {
-        long: 5_000,
+    let big = Fake {
+        long: REPLY_BYTES_MAX,
         ..Default::default()
     };
-    let a = proxy_with(&service, 1, small.clone(), Fake::default()).await;
-    let b = proxy_with(&service, 2, config(), big()).await;
-    let _c = proxy_with(&service, 3, small, big()).await;
-    for (asking, number) in [(&a, 2), (&b, 3)] {
-        match of(asking, number, sessions()).await {
-            Err(PeerError::Refused(CallRefused::TooLarge { bytes, limit })) => {
-                assert!(bytes > 5_000 && limit == 2_000);
-            }
-            other => panic!("{other:?}"),
+    let a = proxy_with(&service, 1, patient.clone(), Fake::default()).await;
+    let _b = proxy_with(&service, 2, patient, big).await;
+    match of(&a, 2, sessions()).await {
+        Err(PeerError::Refused(CallRefused::TooLarge { bytes, limit })) => {
+            assert!(bytes > limit && limit == REPLY_BYTES_MAX);
         }
+        other => panic!("{other:?}"),
     }
     // The connection remains usable.
     assert!(of(&a, 2, kill()).await.is_ok());
@@ -379,8 +376,7 @@ async fn a_call_of_a_newer_version_is_refused_as_unknown() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_calls_are_limited_and_cancelled_with_their_caller() {
     let service = Service::default();
-    let one_at_a_time = PeersConfig {
-        calls_max: 1,
+    let patient = PeersConfig {
         call_timeout_ms: 600_000,
         ..config()
     };
@@ -392,14 +388,16 @@ async fn concurrent_calls_are_limited_and_cancelled_with_their_caller() {
     let cancelled = fake.cancelled.clone();
     let a = proxy(&service, 1).await;
     let c = proxy(&service, 3).await;
-    let _b = proxy_with(&service, 2, one_at_a_time, fake).await;
+    let b = proxy_with(&service, 2, patient, fake).await;
+    let permits = &b.peers.0.incoming_permits;
+    let _all_but_one = permits.acquire_many(CALLS_MAX as u32 - 1).await.unwrap();
     let waiting = a.peers.clone();
     let call = tokio::spawn(async move { waiting.call_by_number(2, kill()).await });
     while killing.load(Ordering::SeqCst) == 0 {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     let busy = of(&c, 2, CountersRequest {}).await;
-    assert_eq!(busy, Err(CallRefused::Busy { limit: 1 }.into()));
+    assert_eq!(busy, Err(CallRefused::Busy { limit: CALLS_MAX }.into()));
     assert_eq!(cancelled.load(Ordering::SeqCst), 0);
     // The calling session disconnects, which cancels the call on both sides.
     call.abort();

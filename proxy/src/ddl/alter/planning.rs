@@ -1,6 +1,7 @@
 //! Plans an ALTER TABLE: asks a server what the statement would do, and chooses how it runs
 //! (docs/decisions/schema-changes.md).
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::ddl::alter::revert::is_revertible;
 use crate::ddl::lock::ddl_lock::DdlLock;
@@ -313,7 +314,7 @@ impl DdlExecutor<'_> {
                 drop_copy(&mut self.connect_privileged(shard).await?, request.table).await
             };
             // `shardctl inspect` reports a copy that remains.
-            let _ = tokio::time::timeout(self.ddl_timeout(), discard).await;
+            let _ = tokio::time::timeout(DDL_TIMEOUT, discard).await;
         }
         match outcome? {
             Ok(ProbeOutcome::Altered(probed)) => Ok(Ok(probed)),

@@ -1,6 +1,7 @@
 //! Reverts an ALTER TABLE that failed on one shard's data after other shards applied it. Those shards get
 //! their old definition back if no data is lost that way, and the client gets the server's error.
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::execution::DATA_WARNING_CODES;
 use crate::ddl::job::progress::ActiveJob;
@@ -62,7 +63,7 @@ impl DdlExecutor<'_> {
         let read = self.read_metadata(shard, async |conn| {
             schema::exact_definition::definition(conn, name).await
         });
-        let read = tokio::time::timeout(self.ddl_timeout(), read).await.ok()?;
+        let read = tokio::time::timeout(DDL_TIMEOUT, read).await.ok()?;
         read.ok()
     }
 

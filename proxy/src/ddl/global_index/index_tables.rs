@@ -1,6 +1,7 @@
 //! Creates index tables, and attaches and detaches them in the catalog. Index jobs drop the detached ones,
 //! and build what a statement leaves incomplete; see [`catalog::index_job`].
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::table::create::invalid_rule;
@@ -125,7 +126,7 @@ impl DdlExecutor<'_> {
             Ok::<_, ShardError>(())
         };
         let all = join_all(job.shards.iter().map(|(shard, _)| discard_on(*shard)));
-        let done = tokio::time::timeout(self.ddl_timeout(), all).await;
+        let done = tokio::time::timeout(DDL_TIMEOUT, all).await;
         if !done.is_ok_and(|each| each.iter().all(Result::is_ok)) {
             tracing::warn!(
                 job = job.id.0,

@@ -2,6 +2,7 @@
 //! through the parent table of a foreign key, or as views of a table.
 
 use super::progress::ActiveJob;
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -124,7 +125,7 @@ impl DdlExecutor<'_> {
             let precondition = Precondition {
                 epoch: catalog.epoch,
                 holds: |now: &Catalog| tables.iter().all(|t| is_current(t, &catalog, now)),
-                timeout: self.ddl_timeout(),
+                timeout: DDL_TIMEOUT,
             };
             let tables = tables.clone();
             let command = Command::SetDefinitions { tables };
@@ -145,8 +146,7 @@ impl DdlExecutor<'_> {
     /// Waits until this proxy has received the catalog of `epoch`.
     async fn wait_for_catalog(&self, epoch: u64) {
         let mut updates = self.worker.shared.meta.watch();
-        let known =
-            tokio::time::timeout(self.ddl_timeout(), updates.wait_for(|c| c.epoch >= epoch)).await;
+        let known = tokio::time::timeout(DDL_TIMEOUT, updates.wait_for(|c| c.epoch >= epoch)).await;
         if let Ok(Ok(catalog)) = known.map(|seen| seen.map(|guard| guard.clone())) {
             self.worker.set_catalog(catalog);
         }

@@ -1,5 +1,6 @@
 //! The epoch barrier before and after a schema change: waits until no proxy plans with an older catalog.
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
 use catalog::{Placement, TableName};
@@ -30,7 +31,7 @@ impl DdlExecutor<'_> {
         } else if objects.iter().all(is_unsharded) {
             self.run_barrier(epoch, &[], limit)
         } else {
-            self.run_barrier(epoch, objects, limit.min(self.ddl_timeout()))
+            self.run_barrier(epoch, objects, limit.min(DDL_TIMEOUT))
         };
         let refused: ClientError = match reached.await? {
             Ok(()) => return Ok(()),
@@ -76,11 +77,6 @@ impl DdlExecutor<'_> {
         };
         let reached = peers.wait_for_epoch(&wanted, peers.timeouts(statements));
         self.cancellable(reached).await
-    }
-
-    /// The timeout for waits other than lock waits (`ddl_wait_ms`).
-    pub(crate) fn ddl_timeout(&self) -> Duration {
-        self.worker.shared.config.ddl_wait_ms.millis()
     }
 
     pub(crate) fn lock_wait_timeout(&self) -> Duration {

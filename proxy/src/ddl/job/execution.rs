@@ -2,6 +2,7 @@
 
 use super::progress::{ActiveJob, is_final_rejection, progress_of};
 use super::shard_execution::{CancelOn, ShardResponse};
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::exec::backend::row_numbers;
 use crate::exec::transaction::cross_shard_write::add_info;
@@ -418,7 +419,7 @@ impl DdlExecutor<'_> {
         let precondition = Precondition {
             epoch: self.worker.catalog().epoch,
             holds: |_: &Catalog| true,
-            timeout: self.ddl_timeout(),
+            timeout: DDL_TIMEOUT,
         };
         let meta = &self.worker.shared.meta;
         let user = &self.client.user.name;

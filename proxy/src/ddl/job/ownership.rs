@@ -1,6 +1,7 @@
 //! Ownership of DDL jobs: what a job records so that another proxy can continue it, how a session claims a
 //! job, and how a job is cancelled.
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock;
 use crate::exec::Run;
@@ -209,7 +210,7 @@ async fn abandon(worker: &Worker, catalog: &Catalog, lease: JobLease) -> Result<
     let precondition = Precondition {
         epoch: catalog.epoch,
         holds: |now: &Catalog| now.jobs.get(&lease.id) == catalog.jobs.get(&lease.id),
-        timeout: worker.shared.config.ddl_wait_ms.millis(),
+        timeout: DDL_TIMEOUT,
     };
     let command = Command::AbandonJob { job: lease.id }.as_job_owner(lease.id, lease.owner);
     precondition

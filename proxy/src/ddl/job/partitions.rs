@@ -3,6 +3,7 @@
 
 use super::ownership::message;
 use super::progress::{ActiveJob, is_transient};
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::session::{ExecError, Session};
@@ -250,7 +251,7 @@ impl DdlExecutor<'_> {
         if let Some(login) = self.management_login(shard).or_else(pooled) {
             let kill = shard::kill_query(&login, thread_id);
             // A later attempt waits for the connection's named lock instead.
-            let _ = tokio::time::timeout(self.ddl_timeout(), kill).await;
+            let _ = tokio::time::timeout(DDL_TIMEOUT, kill).await;
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::catalog_refresh::child_tables;
 use super::progress::ActiveJob;
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
 use catalog::job::AlterStage;
@@ -97,8 +98,8 @@ impl DdlExecutor<'_> {
         } else {
             self.lock_wait_timeout()
         };
-        let mut retries = Backoff::fixed(RETRY_INTERVAL)
-            .within(self.ddl_timeout().min(lock_wait.max(PURGE_WAIT)));
+        let mut retries =
+            Backoff::fixed(RETRY_INTERVAL).within(DDL_TIMEOUT.min(lock_wait.max(PURGE_WAIT)));
         for table in tables {
             loop {
                 let why = match disable_undo_log(&mut conn, table).await? {

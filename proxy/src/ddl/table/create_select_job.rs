@@ -2,6 +2,7 @@
 //! committed, so the table enters the catalog complete or not at all. Until then only the creating session
 //! can see it.
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::lock::ddl_lock::DdlLock;
@@ -119,7 +120,7 @@ impl DdlExecutor<'_> {
             return;
         }
         self.client.info.set_cleaning_up(true);
-        let dropped = tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(job)).await;
+        let dropped = tokio::time::timeout(DDL_TIMEOUT, self.drop_pending_table(job)).await;
         self.client.info.set_cleaning_up(false);
         if !matches!(dropped, Ok(Ok(()))) {
             tracing::warn!(
@@ -139,8 +140,7 @@ impl DdlExecutor<'_> {
         let shards = d.shards.clone();
         let objects = found.objects.clone();
         let mut job = ActiveJob::new(id, found.owner, shards, objects, DdlLock::default());
-        let dropped =
-            tokio::time::timeout(self.ddl_timeout(), self.drop_pending_table(&mut job)).await;
+        let dropped = tokio::time::timeout(DDL_TIMEOUT, self.drop_pending_table(&mut job)).await;
         let is_gone = matches!(dropped, Ok(Ok(())));
         if !is_gone {
             let text = "cannot drop the incomplete table on all shards; drop it there manually";
@@ -163,7 +163,7 @@ impl PendingTable {
         let original_mode = session.client.transactions.mode;
         if session.client.transaction_mode(&session.worker) == TransactionMode::Compensating {
             // A table with a DDL job has no undo log. It needs none: partial contents are never visible.
-            session.client.transactions.mode = Some(TransactionMode::BestEffort);
+            session.client.transactions.mode = Some(TransactionMode::OnePhase);
         }
         let mut done = rows(session).await;
         let succeeded =

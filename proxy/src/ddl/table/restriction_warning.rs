@@ -1,5 +1,6 @@
 //! Warns of a table that mode `compensating` restricts, before a transaction meets the refusal.
 
+use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use catalog::{ShardId, TableName};
@@ -52,6 +53,6 @@ impl DdlExecutor<'_> {
             let mut conn = self.connect_for_definitions(shard).await.ok()?;
             setup::restriction(&mut conn, table).await.ok()?
         };
-        tokio::time::timeout(self.ddl_timeout(), ask).await.ok()?
+        tokio::time::timeout(DDL_TIMEOUT, ask).await.ok()?
     }
 }

@@ -57,8 +57,7 @@ pub(super) fn run(
         MODE if is_default => session.client.transactions.mode = None,
         MODE => {
             let mode = TransactionMode::named(&value);
-            let mode =
-                mode.ok_or_else(|| invalid("auto, xa, compensating, single or best_effort"))?;
+            let mode = mode.ok_or_else(|| invalid("auto, xa, compensating or single"))?;
             if mode == TransactionMode::Xa
                 && let Some(shard) = session.worker.shared.xa_risk()
             {

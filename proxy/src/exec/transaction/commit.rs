@@ -1,9 +1,9 @@
 //! COMMIT: a plain commit on one shard, or the protocol of the transaction mode on several.
 
-mod best_effort;
 mod compensation;
 mod key_update_announcement;
 mod lock_holders;
+mod one_phase;
 mod two_phase;
 
 use crate::metrics::count;
@@ -51,7 +51,7 @@ pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
     });
     let has_only_readers = session.branches.iter_mut().all(Branch::can_release);
     if gid.is_none() && !has_only_readers {
-        best_effort::check_branches_live(session).await?;
+        one_phase::check_branches_live(session).await?;
     }
     check_shards_in_cluster(session).await?;
     lock_holders::check(session).await?;
@@ -90,9 +90,7 @@ pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
             let _own = session.worker.shared.recovery.local.begin(gid);
             Box::pin(two_phase::run(session, gid, &mut branches)).await
         }
-        None => best_effort::run(session, &mut branches)
-            .await
-            .map(|()| true),
+        None => one_phase::run(session, &mut branches).await.map(|()| true),
     };
     session.branches.next = None;
     session.branches.transaction = Transaction::Idle;

@@ -65,7 +65,7 @@ impl Unbegun {
         let open = OpenTransaction {
             is_hidden: true,
             // The branches need no names, because they are never committed.
-            mode: may_broadcast.then_some(TransactionMode::BestEffort),
+            mode: may_broadcast.then_some(TransactionMode::OnePhase),
             ..OpenTransaction::by(begin)
         };
         Self {

@@ -54,7 +54,7 @@ impl Branches {
             .mode
             .get_or_insert_with(|| client.transaction_mode(worker));
         match mode {
-            TransactionMode::BestEffort => return Ok(None),
+            TransactionMode::OnePhase => return Ok(None),
             TransactionMode::Single => {
                 let catalog = worker.catalog();
                 let name = |s| catalog.shard_name(s).to_string();

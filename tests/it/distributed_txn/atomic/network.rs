@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 
 /// With these settings, only TCP timeouts end the wait for a client's statement or COMMIT before the test
 /// times out.
-const REMOTE_SETTINGS: &str = "decision_wait_ms = 500\n[pool]\ntcp_keepalive_s = 1\n\
+const REMOTE_SETTINGS: &str = "decision_wait_ms = 500\n[pool]\n\
     tcp_user_timeout_ms = 2000\nconnect_timeout_ms = 1000\nhealth_interval_ms = 500\n\
     down_after_ms = 3600000\ncommit_timeout_ms = 3600000\n";
 /// Accounts that clients of both proxies use continuously.

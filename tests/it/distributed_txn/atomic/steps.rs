@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 /// first.
 const INJECTIONS: usize = 20;
 const SETTINGS: &str = "recovery_interval_ms = 50\nrecovery_delay_ms = 150\ndecision_retention_s = 2\n\
-    [pool]\nhealth_interval_ms = 500\nhealth_retry_ms = 50\n";
+    [pool]\nhealth_interval_ms = 500\n";
 /// How long to wait for a fault to fire before trying another transaction. The recovery delay is so short
 /// that recovery can abort a slow COMMIT before it reaches the step.
 const FIRE_TIMEOUT: Duration = Duration::from_secs(4);

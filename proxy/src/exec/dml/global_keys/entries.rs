@@ -111,7 +111,7 @@ fn is_locked(session: &Session) -> bool {
 
 fn non_atomic_mode(session: &Session) -> Option<TransactionMode> {
     let mode = session.branches.mode(&session.worker, &session.client);
-    matches!(mode, TransactionMode::Single | TransactionMode::BestEffort).then_some(mode)
+    matches!(mode, TransactionMode::Single | TransactionMode::OnePhase).then_some(mode)
 }
 
 /// Returns true if an upsert of `rows` entries met none. The affected rows alone do not tell: a value that

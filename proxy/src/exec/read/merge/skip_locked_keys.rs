@@ -16,6 +16,8 @@ use router::bind::merge::locking_read::{LockProbe, LockingRead};
 use router::plan::locking::key_literals::KeyLiterals;
 use std::collections::HashSet;
 
+/// A round trip tries one more row each time this many have been skipped.
+const STEP_ROWS: usize = 64;
 /// Extra candidates in the first read, because other sessions hold some of the rows.
 const SPARE_ROWS: u64 = 32;
 /// Maximum number of candidates read without locks. Their keys are held in memory.
@@ -117,7 +119,7 @@ impl Claims<'_> {
     ) -> Result<(), ExecError> {
         while self.missing > 0 && !rows.is_empty() {
             // After many skipped rows, a few unneeded locks are cheaper than a round trip per row.
-            let step = 1 + self.skipped / session.worker.shared.pool.skip_locked_step_rows.max(1);
+            let step = 1 + self.skipped / STEP_ROWS;
             let (now, rest) = rows.split_at(rows.len().min(self.missing.max(step)));
             let reads = (0..self.locked.len()).filter_map(|n| {
                 let keys = now.iter().filter(|(of, _)| *of == n);

@@ -51,7 +51,7 @@ pub(super) async fn announce(
 ) -> Result<Announcement, ExecError> {
     let open = session.branches.iter().filter(|b| b.open);
     let shards: Vec<_> = open.map(|b| b.shard).collect();
-    // In `best_effort` mode the transaction has no global id yet.
+    // A transaction that commits in one phase has no global id yet.
     let new_id = || txn::recovery_service::new_gid(&session.worker.catalog(), *shards.first()?);
     let Some(gid) = session.branches.transaction.gid().or_else(new_id) else {
         session.branches.rollback_all().await;

@@ -1,4 +1,4 @@
-//! One-phase commit for the `best_effort` mode and for single-shard transactions: COMMIT is sent to all
+//! One-phase commit for single-shard transactions and those that are not prepared: COMMIT is sent to all
 //! branches at once, except to those that only hold locks.
 
 use crate::metrics::count;
@@ -12,9 +12,9 @@ use errors::TransactionError;
 use futures_util::future::join_all;
 use shard::ShardError;
 use std::pin::pin;
-use txn::best_effort::{BranchResult, Outcome as Verdict, evaluate};
 use txn::commit::BranchWork;
 use txn::commit_gate::CommitPermit;
+use txn::one_phase::{BranchResult, Outcome as Verdict, evaluate};
 
 /// Commits the branches without preparing them. Those that only hold locks end last, so that the next holder
 /// sees the changes.

@@ -1,4 +1,4 @@
-//! Transaction mode `best_effort`: once every branch has run its statements without an error and holds its
+//! Commit without a prepare phase: once every branch has run its statements without an error and holds its
 //! locks, all branches commit in parallel. This is *not* atomic under crashes: a shard that fails during that
 //! round leaves the others committed. The error then lists the shards that committed, did not commit, and may
 //! have committed.
@@ -16,7 +16,7 @@ pub enum BranchResult {
     Unknown(String),
 }
 
-/// The outcome of a best-effort commit.
+/// The outcome of a one-phase commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Every branch committed.
