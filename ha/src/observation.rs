@@ -7,19 +7,34 @@ pub use disk_stall::{BusyReceiver, SlowCommit};
 
 use catalog::{Catalog, Instance, InstanceId, Shard};
 use disk_stall::StallDetector;
+use errors::number::{
+    ER_ACCESS_DENIED_ERROR, ER_BINLOG_FATAL_ERROR, ER_MASTER_FATAL_ERROR_READING_BINLOG,
+    ER_REPLICA_FATAL_ERROR, ER_REPLICA_RELAY_LOG_READ_FAILURE, ER_REPLICA_RELAY_LOG_WRITE_FAILURE,
+    ER_SERVER_SOURCE_FATAL_ERROR_READING_BINLOG, ER_SLAVE_RELAY_LOG_READ_FAILURE,
+    ER_SLAVE_RELAY_LOG_WRITE_FAILURE,
+};
 use primary_history::PrimaryHistory;
 use shard::{GtidSet, TermMarker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// ER_ACCESS_DENIED_ERROR.
-const ACCESS_DENIED: u32 = 1045;
 /// ER_SLAVE_RELAY_LOG_WRITE_FAILURE, on MariaDB and on MySQL.
-const RELAY_LOG_WRITE_FAILURE: [u32; 2] = [1595, 13122];
+const RELAY_LOG_WRITE_FAILURE: [u16; 2] = [
+    ER_SLAVE_RELAY_LOG_WRITE_FAILURE,
+    ER_REPLICA_RELAY_LOG_WRITE_FAILURE,
+];
 /// ER_SLAVE_RELAY_LOG_READ_FAILURE, and ER_SLAVE_FATAL_ERROR for a file without a header, on both servers.
-const RELAY_LOG_READ_FAILURE: [u32; 4] = [1594, 13121, 1593, 13117];
+const RELAY_LOG_READ_FAILURE: [u16; 4] = [
+    ER_SLAVE_RELAY_LOG_READ_FAILURE,
+    ER_REPLICA_RELAY_LOG_READ_FAILURE,
+    ER_BINLOG_FATAL_ERROR,
+    ER_REPLICA_FATAL_ERROR,
+];
 /// ER_MASTER_FATAL_ERROR_READING_BINLOG, on MariaDB and on MySQL.
-const BINLOG_READ_FAILURE: [u32; 2] = [1236, 13114];
+const BINLOG_READ_FAILURE: [u16; 2] = [
+    ER_MASTER_FATAL_ERROR_READING_BINLOG,
+    ER_SERVER_SOURCE_FATAL_ERROR_READING_BINLOG,
+];
 
 /// The cluster settings that govern failover.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,13 +102,13 @@ pub struct SourceStatus {
     /// The state of the receiver thread.
     pub receiver: ReceiverState,
     /// The receiver's last error code; 0 if none.
-    pub receiver_errno: u32,
+    pub receiver_errno: u16,
     /// Set while the receiver writes to the relay log.
     pub busy_receiver: Option<BusyReceiver>,
     /// True if the applier (SQL) thread runs.
     pub is_applying: bool,
     /// The applier's last error code; 0 if none.
-    pub applier_errno: u32,
+    pub applier_errno: u16,
     /// The last error of either thread; empty if none.
     pub error: String,
 }
@@ -404,7 +419,7 @@ impl<'a> ReplicaSet<'a> {
         let status = self.status(replica);
         let source = status.and_then(|s| s.source_if(self.shard.primary()));
         source.is_some_and(|s| {
-            s.user == replication_user(replica.id) && s.receiver_errno != ACCESS_DENIED
+            s.user == replication_user(replica.id) && s.receiver_errno != ER_ACCESS_DENIED_ERROR
         })
     }
 

@@ -9,6 +9,7 @@ pub(crate) use actions::ReplicationLogin;
 pub(crate) use liveness::Liveness;
 
 use crate::observation::{ProbeFailure, SourceStatus};
+use errors::number::{ER_NO_SUCH_THREAD, ER_SERVER_SHUTDOWN};
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder, Row, SslOpts};
 use std::collections::HashMap;
@@ -17,10 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use supervisor::Backoff;
 
-/// ER_NO_SUCH_THREAD.
-const NO_SUCH_THREAD: u16 = 1094;
-/// ER_SERVER_SHUTDOWN.
-const SHUTTING_DOWN: u16 = 1053;
 /// How long a killed holder of a named lock usually gets to end, in seconds.
 pub(crate) const LOCK_WAIT_S: u32 = 2;
 /// Timeout for a probe of a connected server.
@@ -88,7 +85,9 @@ impl InstanceError {
             }
             Self::RelayLogStalled(_) => ProbeFailure::DiskStalled,
             Self::Unexpected(_) => ProbeFailure::Rejected,
-            _ if self.code().is_some_and(|code| code != SHUTTING_DOWN) => ProbeFailure::Rejected,
+            _ if self.code().is_some_and(|code| code != ER_SERVER_SHUTDOWN) => {
+                ProbeFailure::Rejected
+            }
             _ => ProbeFailure::Silent,
         }
     }
@@ -210,7 +209,7 @@ impl InstanceConn {
     /// Kills a connection, if it still exists.
     pub async fn kill(&mut self, thread: u64) -> Result<(), InstanceError> {
         match self.run(&format!("KILL CONNECTION {thread}")).await {
-            Err(error) if error.code() == Some(NO_SUCH_THREAD) => Ok(()),
+            Err(error) if error.code() == Some(ER_NO_SUCH_THREAD) => Ok(()),
             other => other,
         }
     }

@@ -13,6 +13,7 @@ pub use accounts::{ACCOUNT_OBJECT, account_names, is_definer};
 
 use crate::server::{InstanceConn, InstanceError};
 use definitions::{Definitions, StoredObject};
+use errors::number::ER_SPECIFIC_ACCESS_DENIED_ERROR;
 use locks::SnapshotLocks;
 use shard::{GtidSet, Login};
 use std::time::Duration;
@@ -25,9 +26,6 @@ const XA_POLLS_MAX: u32 = 500;
 const XA_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The pause after an attempt that could not block commits.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);
-
-/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
-const PRIVILEGE_MISSING: u16 = 1227;
 
 const READER_SETTINGS: &str = "SET NAMES utf8mb4, character_set_results = binary, time_zone = '+00:00', \
     sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1, \
@@ -115,7 +113,7 @@ impl ServerSnapshot {
         // MariaDB logs even a read-only transaction's SAVEPOINT, which is an errant transaction on a replica.
         // An account that manages replicas has the privilege for this.
         match reader.run("SET SESSION sql_log_bin = 0").await {
-            Err(error) if error.code() == Some(PRIVILEGE_MISSING) => {}
+            Err(error) if error.code() == Some(ER_SPECIFIC_ACCESS_DENIED_ERROR) => {}
             set => set?,
         }
         reader.run(READER_SETTINGS).await?;

@@ -35,18 +35,17 @@ pub use server::privileges::matches_grant_pattern;
 
 use catalog::TableName;
 use catalog::reshard::JobFailure;
+use errors::number::{
+    ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT, ER_LOCK_WAIT_TIMEOUT, ER_MASTER_FATAL_ERROR_READING_BINLOG,
+    ER_UNKNOWN_ERROR,
+};
 use errors::{AvailabilityError, ClientError, TransactionError};
 use meta_client::MetaError;
 use shard::ShardError;
 use shard::commands::ddl_validation::is_data_error;
 use txn::undo::is_killed_by_lock_check;
 
-/// ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT.
-const LOCK_CONFLICTS: [u16; 3] = [1205, 1213, 3572];
-/// ER_MASTER_FATAL_ERROR_READING_BINLOG: the binlog position is no longer available.
-const BINLOG_LOST: u16 = 1236;
-/// ER_UNKNOWN_ERROR.
-const UNKNOWN_ERROR: u16 = 1105;
+const LOCK_CONFLICTS: [u16; 3] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT];
 
 /// An error that interrupts a resharding job; the job is retried.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -105,7 +104,7 @@ impl ReshardError {
     /// Returns the error as the client of a rebuild gets it.
     pub(crate) fn to_failure(&self) -> JobFailure {
         JobFailure {
-            code: self.code.unwrap_or(UNKNOWN_ERROR),
+            code: self.code.unwrap_or(ER_UNKNOWN_ERROR),
             sqlstate: self.data_error.as_deref().unwrap_or("HY000").to_string(),
             message: self.text.trim_end_matches(": cancel the job").to_string(),
         }
@@ -113,12 +112,12 @@ impl ReshardError {
 
     /// Creates an error for a binlog that lacks required changes: the backfill must restart.
     pub(crate) fn binlog_lost(text: String) -> Self {
-        Self::with_code(text, Some(BINLOG_LOST))
+        Self::with_code(text, Some(ER_MASTER_FATAL_ERROR_READING_BINLOG))
     }
 
     /// True if the binlog lacks required changes.
     pub(crate) fn is_binlog_lost(&self) -> bool {
-        self.code == Some(BINLOG_LOST)
+        self.code == Some(ER_MASTER_FATAL_ERROR_READING_BINLOG)
     }
 
     /// Creates a lock conflict error.
@@ -134,7 +133,8 @@ impl ReshardError {
 
     /// True if a server refused a statement.
     pub(crate) fn is_refusal(&self) -> bool {
-        self.code.is_some_and(|c| c != BINLOG_LOST)
+        self.code
+            .is_some_and(|c| c != ER_MASTER_FATAL_ERROR_READING_BINLOG)
     }
 
     /// True for a lock wait timeout or deadlock; an immediate retry may succeed.

@@ -30,6 +30,11 @@ use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
 use catalog::{Capability, GrantLevel, Grants, PrivilegeSet};
+use errors::number::{
+    ER_ACCESS_DENIED_ERROR, ER_CANT_CREATE_USER_WITH_GRANT, ER_COLUMNACCESS_DENIED_ERROR,
+    ER_DBACCESS_DENIED_ERROR, ER_PASSWORD_NO_MATCH, ER_PROCACCESS_DENIED_ERROR,
+    ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR,
+};
 use name::PREFIX;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -232,7 +237,12 @@ impl ManagementConn {
             }
             match self.grant(name, &level, privileges).await {
                 // The account was dropped concurrently.
-                Err(ShardError::Server { err, .. }) if [1133, 1410].contains(&err.code) => continue,
+                Err(ShardError::Server { err, .. })
+                    if [ER_PASSWORD_NO_MATCH, ER_CANT_CREATE_USER_WITH_GRANT]
+                        .contains(&err.code) =>
+                {
+                    continue;
+                }
                 other => other?,
             }
             self.grant_roles(name, database, &grants).await?;
@@ -306,7 +316,15 @@ pub fn mask_account(err: &mut ErrPacket) -> bool {
 
 /// Returns true for a server's access-denied errors.
 pub fn is_access_denied(err: &ErrPacket) -> bool {
-    [1044, 1045, 1142, 1143, 1227, 1370].contains(&err.code)
+    [
+        ER_DBACCESS_DENIED_ERROR,
+        ER_ACCESS_DENIED_ERROR,
+        ER_TABLEACCESS_DENIED_ERROR,
+        ER_COLUMNACCESS_DENIED_ERROR,
+        ER_SPECIFIC_ACCESS_DENIED_ERROR,
+        ER_PROCACCESS_DENIED_ERROR,
+    ]
+    .contains(&err.code)
 }
 
 /// Replaces the placeholder left by [`mask_account`] with the client's user name.

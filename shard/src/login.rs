@@ -14,6 +14,10 @@ use crate::timeouts::Timeouts;
 use crate::tracked_variables;
 use catalog::{Capability, Engine};
 use errors::AvailabilityError;
+use errors::number::{
+    ER_CON_COUNT_ERROR, ER_HOST_IS_BLOCKED, ER_NOT_SUPPORTED_YET, ER_TOO_MANY_USER_CONNECTIONS,
+    ER_UNKNOWN_SYSTEM_VARIABLE,
+};
 use rustls::pki_types::SubjectPublicKeyInfoDer;
 use rustls::pki_types::pem::PemObject;
 use std::future::poll_fn;
@@ -33,10 +37,6 @@ const LOGIN_PACKET_MAX: usize = 1 << 20;
 const COLLATION: u16 = 45;
 /// Sets the character set that `settings::Settings` assumes for a fresh connection.
 const SET_NAMES: &str = "SET NAMES utf8mb4";
-/// ER_NOT_SUPPORTED_YET.
-const NOT_SUPPORTED: u16 = 1235;
-/// ER_UNKNOWN_SYSTEM_VARIABLE.
-const UNKNOWN_VARIABLE: u16 = 1193;
 /// Lists every settable session variable. Tracking '*' would include variables that the server changes
 /// itself, such as the GTID of each commit.
 const ALL_VARIABLES: &str = "(SELECT GROUP_CONCAT(VARIABLE_NAME) FROM information_schema.SYSTEM_VARIABLES \
@@ -138,12 +138,12 @@ impl Login {
     fn refused(&self, err: &ErrPacket) -> ShardError {
         let why = format!("{} ({})", err.message, err.code);
         match err.code {
-            1040 => {
+            ER_CON_COUNT_ERROR => {
                 let shard = self.shard.to_string();
                 AvailabilityError::ServerFull { shard }.into()
             }
             // Host blocked or max_user_connections reached: the credentials are not at fault.
-            1129 | 1203 => self.unreachable(why),
+            ER_HOST_IS_BLOCKED | ER_TOO_MANY_USER_CONNECTIONS => self.unreachable(why),
             _ => self.account_refused(why),
         }
     }
@@ -398,7 +398,11 @@ impl Login {
         let known = tracked_variables::list_of(&self.host, self.port, version);
         let first = first_settings(version, capabilities, known.as_deref());
         let mut refused = self.set(wire, &first).await?;
-        if known.is_some() && refused.as_ref().is_some_and(|e| e.code == UNKNOWN_VARIABLE) {
+        if known.is_some()
+            && refused
+                .as_ref()
+                .is_some_and(|e| e.code == ER_UNKNOWN_SYSTEM_VARIABLE)
+        {
             tracked_variables::forget(&self.host, self.port, version);
             let first = first_settings(version, capabilities, None);
             refused = self.set(wire, &first).await?;
@@ -406,7 +410,8 @@ impl Login {
         match refused {
             None => Ok(can_track_all_variables(version, capabilities)),
             // The server is itself a proxy, which reports changes without being asked.
-            Some(err) if err.code == NOT_SUPPORTED => match self.set(wire, SET_NAMES).await? {
+            Some(err) if err.code == ER_NOT_SUPPORTED_YET => match self.set(wire, SET_NAMES).await?
+            {
                 None => Ok(false),
                 Some(err) => Err(self.refused(&err)),
             },

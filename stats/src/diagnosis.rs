@@ -7,12 +7,11 @@ use crate::cause::{Diagnosis, SlowCause};
 use crate::evidence::{Evidence, ObservedExecution};
 use crate::formatting::{bytes, count, duration};
 use crate::slow_statement::SlowStatement;
+use errors::number::ER_LOCK_WAIT_TIMEOUT;
 
 #[cfg(test)]
 mod tests;
 
-/// ER_LOCK_WAIT_TIMEOUT.
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
 /// A shard is slow if it takes this many times as long as the next slowest.
 const SLOW_SHARD_FACTOR: u64 = 3;
 /// Size from which a transfer is large.
@@ -85,7 +84,7 @@ fn pool_exhaustion(statement: &SlowStatement) -> Option<Diagnosis> {
 
 fn lock_wait(statement: &SlowStatement) -> Option<Diagnosis> {
     let advice = "Shorten the transaction that holds the lock, or kill its session.";
-    let timed_out = statement.error == Some(LOCK_WAIT_TIMEOUT);
+    let timed_out = statement.error == Some(ER_LOCK_WAIT_TIMEOUT);
     let wait = statement.evidence.as_ref().and_then(|e| e.wait.as_ref());
     let Some((wait, us)) = wait.zip(
         statement

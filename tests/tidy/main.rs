@@ -6,6 +6,7 @@
 
 mod cycles;
 mod engines;
+mod error_numbers;
 mod error_packets;
 mod layers;
 mod names;

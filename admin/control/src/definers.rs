@@ -4,6 +4,10 @@
 use crate::Cluster;
 use crate::grants::databases;
 use catalog::{Capability, Catalog};
+use errors::number::{
+    ER_ACCESS_DENIED_ERROR, ER_DBACCESS_DENIED_ERROR, ER_SPECIFIC_ACCESS_DENIED_ERROR,
+    ER_TABLEACCESS_DENIED_ERROR,
+};
 use shard::account::ManagementConn;
 use shard::{Login, ShardError};
 use std::cell::RefCell;
@@ -72,7 +76,15 @@ impl Definers {
             Ok(Err(error)) => {
                 tracing::debug!(shard, %error, "cannot update definer privileges yet");
                 // Waiting does not help if the management account lacks the privilege to change them.
-                let refused = |code| [1044, 1045, 1142, 1227].contains(&code);
+                let refused = |code| {
+                    [
+                        ER_DBACCESS_DENIED_ERROR,
+                        ER_ACCESS_DENIED_ERROR,
+                        ER_TABLEACCESS_DENIED_ERROR,
+                        ER_SPECIFIC_ACCESS_DENIED_ERROR,
+                    ]
+                    .contains(&code)
+                };
                 return matches!(&error, ShardError::Server { err, .. } if refused(err.code));
             }
             Err(_) => tracing::debug!(shard, "cannot update definer privileges yet: timed out"),

@@ -7,6 +7,11 @@
 use super::event::{CHECKSUM_LEN, EventReader, HEADER_LEN, LoggedStatement, Meaning, Unreplayable};
 use super::session;
 use base64::Engine;
+use errors::number::{
+    ER_BAD_DB_ERROR, ER_CANNOT_USER, ER_CANT_CREATE_USER_WITH_GRANT, ER_NO_SUCH_TABLE,
+    ER_NONEXISTING_GRANT, ER_NONEXISTING_PROC_GRANT, ER_NONEXISTING_TABLE_GRANT,
+    ER_PASSWORD_NO_MATCH, ER_REVOKE_GRANTS, ER_SP_DOES_NOT_EXIST,
+};
 use shard::GtidSet;
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
@@ -25,10 +30,20 @@ const BATCH_TRANSACTIONS: u32 = 500;
 const ROWS_FLAGS_AT: usize = HEADER_LEN + 6;
 const STATEMENT_END: u8 = 1;
 /// ER_BAD_DB_ERROR: a session can outlive its default database.
-const DATABASE_DROPPED: &[u16] = &[1049];
+const DATABASE_DROPPED: &[u16] = &[ER_BAD_DB_ERROR];
 /// Errors of GRANT and REVOKE about a missing grant, table or routine. A dump cannot restore the privileges
 /// on dropped objects.
-pub(crate) const STALE_GRANT: &[u16] = &[1133, 1141, 1146, 1147, 1269, 1305, 1396, 1403, 1410];
+pub(crate) const STALE_GRANT: &[u16] = &[
+    ER_PASSWORD_NO_MATCH,
+    ER_NONEXISTING_GRANT,
+    ER_NO_SUCH_TABLE,
+    ER_NONEXISTING_TABLE_GRANT,
+    ER_REVOKE_GRANTS,
+    ER_SP_DOES_NOT_EXIST,
+    ER_CANNOT_USER,
+    ER_NONEXISTING_PROC_GRANT,
+    ER_CANT_CREATE_USER_WITH_GRANT,
+];
 
 /// A request to the target server.
 #[derive(Debug, Clone, PartialEq, Eq)]

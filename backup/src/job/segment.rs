@@ -5,13 +5,12 @@ use super::manifest_writer::{ChunkWriter, FileWriter};
 use crate::binlog::event::{EventReader, MAGIC, Meaning};
 use crate::error::{BackupError, failed};
 use crate::manifest::StoredFile;
+use errors::number::ER_MASTER_FATAL_ERROR_READING_BINLOG;
 use shard::{BinlogStream, ConnClass, GtidSet, ResumePoint, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// ER_SOURCE_FATAL_ERROR_READING_BINLOG: the binlog is purged, or never had the position.
-const POSITION_UNKNOWN: u16 = 1236;
 /// A cut's transactions are in the binlog already, so a server that only sends heartbeats lacks them.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Readers use server ids from here on. A server disconnects a reader if another one has the same id.
@@ -28,7 +27,8 @@ pub(super) struct BinlogTail {
 
 fn classify(error: ShardError) -> BackupError {
     match &error {
-        ShardError::Server { err, .. } if err.code == POSITION_UNKNOWN => {
+        // The binlog is purged, or never had the position.
+        ShardError::Server { err, .. } if err.code == ER_MASTER_FATAL_ERROR_READING_BINLOG => {
             BackupError::Gap(format!(
                 "its binlog cannot be read from where it is needed: {}",
                 err.message

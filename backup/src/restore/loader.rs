@@ -10,6 +10,10 @@ use crate::progress::TransferProgress;
 use crate::repository::Repository;
 use crate::timeline::ShardChain;
 use catalog::backup::BackupMethod;
+use errors::number::{
+    ER_BAD_FIELD_ERROR, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE, ER_NO_SUCH_USER,
+    ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID,
+};
 use futures_util::{Stream, StreamExt, stream};
 use ha::server::{InstanceConn, InstanceError};
 use ha::snapshot::{ACCOUNT_OBJECT, is_definer};
@@ -23,10 +27,13 @@ use supervisor::Backoff;
 const PACKET_BYTES: usize = 1 << 20;
 /// Number of files that are read at once.
 const READS_MAX: usize = 2;
-/// ER_NO_SUCH_TABLE, ER_BAD_FIELD_ERROR, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID, ER_NO_SUCH_USER.
-const INVALID_VIEW: [u16; 5] = [1146, 1054, 1305, 1356, 1449];
-/// ER_LOCK_WAIT_TIMEOUT.
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
+const INVALID_VIEW: [u16; 5] = [
+    ER_NO_SUCH_TABLE,
+    ER_BAD_FIELD_ERROR,
+    ER_SP_DOES_NOT_EXIST,
+    ER_VIEW_INVALID,
+    ER_NO_SUCH_USER,
+];
 /// How long, and how often, a statement with that error is repeated.
 const LOCK_RETRY_TIME: Duration = Duration::from_secs(60);
 const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -166,7 +173,9 @@ async fn run_patiently(conn: &mut InstanceConn, sql: &[u8]) -> Result<(), Instan
     loop {
         match conn.conn.query_drop(sql).await.map_err(InstanceError::from) {
             Err(e)
-                if e.code() == Some(LOCK_WAIT_TIMEOUT) && conn.mariadb && retries.wait().await => {}
+                if e.code() == Some(ER_LOCK_WAIT_TIMEOUT)
+                    && conn.mariadb
+                    && retries.wait().await => {}
             done => return done,
         }
     }

@@ -5,6 +5,7 @@ use crate::error::{BackupError, failed, refused};
 use crate::manifest::BaseCopy;
 use catalog::backup::BackupMethod;
 use catalog::{Catalog, ShardId, State};
+use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use ha::InstanceLogin;
 use ha::server::InstanceConn;
 use ha::snapshot::{account_names, user_databases};
@@ -47,7 +48,11 @@ pub(super) async fn value<T: FromValue + Send + 'static>(
     sql: &str,
 ) -> Result<Option<T>, BackupError> {
     match conn.conn.query_first::<(Option<T>,), _>(sql).await {
-        Err(mysql_async::Error::Server(e)) if [1049, 1146].contains(&e.code) => Ok(None),
+        Err(mysql_async::Error::Server(e))
+            if [ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE].contains(&e.code) =>
+        {
+            Ok(None)
+        }
         row => Ok(row?.and_then(|(value,)| value)),
     }
 }

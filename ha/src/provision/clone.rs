@@ -2,6 +2,7 @@
 
 use super::attempt::Attempt;
 use crate::server::{InstanceConn, InstanceError};
+use errors::number::{ER_PARSE_ERROR, ER_RESTART_SERVER_FAILED, ER_SERVER_SHUTDOWN};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
@@ -10,12 +11,6 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
 
-/// ER_PARSE_ERROR.
-const SYNTAX_ERROR: u16 = 1064;
-/// ER_SERVER_SHUTDOWN.
-const SHUTTING_DOWN: u16 = 1053;
-/// ER_RESTART_SERVER_FAILED: the clone is complete, and the server shuts down without a restart.
-const NO_SUPERVISOR: u16 = 3707;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The shard's term and the primary's transactions when this process last started a clone for the job.
@@ -118,7 +113,7 @@ async fn clone(
     attempt.isolate(server).await?;
     install_plugin(server).await?;
     match server.run("RESET BINARY LOGS AND GTIDS").await {
-        Err(error) if error.code() == Some(SYNTAX_ERROR) => server.run("RESET MASTER").await?,
+        Err(error) if error.code() == Some(ER_PARSE_ERROR) => server.run("RESET MASTER").await?,
         other => other?,
     }
     last.replace(Some((attempt.shard.term, donor_gtids)));
@@ -154,10 +149,13 @@ async fn clone(
     };
     let name = &attempt.target.name;
     let stage = match result.map_err(|error| (error.code(), error)) {
-        Err((Some(NO_SUPERVISOR), _)) => {
+        // The clone is complete, and the server shuts down without a restart.
+        Err((Some(ER_RESTART_SERVER_FAILED), _)) => {
             format!("waiting for you to start {name}, which has no supervisor")
         }
-        Ok(()) | Err((None | Some(SHUTTING_DOWN), _)) => format!("waiting for {name} to restart"),
+        Ok(()) | Err((None | Some(ER_SERVER_SHUTDOWN), _)) => {
+            format!("waiting for {name} to restart")
+        }
         Err((_, error)) => {
             let error = error.to_string().replace(&password, "'***'");
             return Err(JobError::Transient(format!(

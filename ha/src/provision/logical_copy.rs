@@ -5,14 +5,19 @@ use crate::server::{InstanceConn, InstanceError};
 use crate::snapshot::{
     ServerSnapshot, SnapshotError, SnapshotPurpose, StatementSink, user_databases,
 };
+use errors::number::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::ShardDirectory;
 
 /// The position of a partial copy. No primary has it, so the server cannot pass for a replica.
 const PARTIAL_COPY_GTID: &str = "4294967295-1-1";
-/// ER_NO_SUCH_TABLE, ER_BAD_FIELD_ERROR, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID.
-const INVALID_OBJECT: [u16; 4] = [1146, 1054, 1305, 1356];
+const INVALID_OBJECT: [u16; 4] = [
+    ER_NO_SUCH_TABLE,
+    ER_BAD_FIELD_ERROR,
+    ER_SP_DOES_NOT_EXIST,
+    ER_VIEW_INVALID,
+];
 
 impl From<SnapshotError> for JobError {
     fn from(error: SnapshotError) -> Self {

@@ -2,6 +2,7 @@
 
 use super::{InstanceConn, InstanceError, NamedValues};
 use crate::observation::{BusyReceiver, ReceiverState, ServerStatus, SourceStatus};
+use errors::number::ER_UNKNOWN_SYSTEM_VARIABLE;
 use shard::{GtidSet, TermMarker};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
@@ -20,8 +21,6 @@ const SELECTED_VARIABLES: [&str; 9] = [
     "rpl_semi_sync_replica_enabled",
 ];
 const MYSQL_VARIABLES: [&str; 2] = ["super_read_only", "server_uuid"];
-/// ER_UNKNOWN_SYSTEM_VARIABLE.
-const UNKNOWN_VARIABLE: u16 = 1193;
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
 
 pub(super) fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
@@ -99,7 +98,7 @@ impl InstanceConn {
         let executed = self.executed_column();
         match self.rows(&format!("SELECT {list}{executed} LIMIT 1")).await {
             // MySQL may lack a semi-sync plugin.
-            Err(error) if error.code() == Some(UNKNOWN_VARIABLE) => {}
+            Err(error) if error.code() == Some(ER_UNKNOWN_SYSTEM_VARIABLE) => {}
             rows => return Ok(rows?.pop().unwrap_or_default()),
         }
         let mut variables = self.variables(VARIABLES).await?;

@@ -1,6 +1,7 @@
 //! Dumps a server's accounts as CREATE USER and GRANT statements.
 
 use crate::server::{InstanceConn, InstanceError};
+use errors::number::{ER_CANNOT_USER, ER_NONEXISTING_GRANT, ER_PASSWORD_NO_MATCH};
 use mysql_async::prelude::Queryable;
 use shard::account::{AccountName, TEMPORARY_ROLE};
 use sql::ident::quote_name;
@@ -10,7 +11,7 @@ pub const ACCOUNT_OBJECT: &str = "account ";
 /// The hosts of the locked accounts that views, routines and triggers run as.
 const DEFINER_HOSTS: [&str; 3] = ["shardwright_user", "shardwright_file", "shardwright_undo"];
 /// ER_NONEXISTING_GRANT, ER_CANNOT_USER and ER_PASSWORD_NO_MATCH: the account was dropped meanwhile.
-const DROPPED: [u16; 3] = [1141, 1396, 1133];
+const DROPPED: [u16; 3] = [ER_NONEXISTING_GRANT, ER_CANNOT_USER, ER_PASSWORD_NO_MATCH];
 
 /// Returns true if a statement or object names one of the cluster's definer accounts.
 pub fn is_definer(text: &str) -> bool {

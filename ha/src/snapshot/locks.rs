@@ -1,9 +1,9 @@
 //! The server-wide locks under which a snapshot is taken.
 
 use crate::server::{InstanceConn, InstanceError};
+use errors::number::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT};
 
-/// ER_LOCK_WAIT_TIMEOUT and ER_LOCK_DEADLOCK.
-const NOT_GRANTED: [u16; 2] = [1205, 1213];
+const NOT_GRANTED: [u16; 2] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK];
 const LONG_STATEMENTS: &str = "SELECT 1 FROM information_schema.PROCESSLIST \
     WHERE COMMAND IN ('Query', 'Execute') AND TIME > 1 AND USER <> 'system user' \
     AND STATE <> 'Waiting for backup lock' LIMIT 1";

@@ -40,7 +40,7 @@ pub use admin::AdminError;
 pub use area::Entry;
 pub use availability::AvailabilityError;
 pub use class::{ErrorClass, Retry};
-pub use code::Code;
+pub use code::{Code, number};
 pub use ddl::DdlError;
 pub use insert::InsertError;
 pub use login::LoginError;

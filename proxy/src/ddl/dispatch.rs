@@ -13,6 +13,10 @@ use crate::exec::transaction::control;
 use crate::exec::{Run, default_shard};
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Placement, ShardId, Table};
+use errors::number::{
+    ER_NONUNIQ_TABLE, ER_PARSE_ERROR, ER_SYNTAX_ERROR, ER_UNKNOWN_CHARACTER_SET,
+    ER_UNKNOWN_DATA_TYPE,
+};
 use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
@@ -193,7 +197,13 @@ fn check_indirect_access(session: &Session, run: Run<'_>) -> Result<(), ExecErro
 
 /// Error codes with which the server's parser rejects a statement: syntax errors, a duplicate name, an
 /// unknown character set, or (on MariaDB) an unknown type.
-const PARSE_ERROR_CODES: [u16; 5] = [1064, 1149, 1066, 1115, 4161];
+const PARSE_ERROR_CODES: [u16; 5] = [
+    ER_PARSE_ERROR,
+    ER_SYNTAX_ERROR,
+    ER_NONUNIQ_TABLE,
+    ER_UNKNOWN_CHARACTER_SET,
+    ER_UNKNOWN_DATA_TYPE,
+];
 
 /// Checks the syntax on a shard if a transaction is open: a parse error must not cause an implicit commit.
 async fn check_syntax(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {

@@ -16,6 +16,7 @@ use crate::worker::Worker;
 use crate::worker::lock_waits::Watch;
 use catalog::user::VIRTUAL_DATABASE;
 use catalog::{Catalog, JobId, ShardId};
+use errors::number::ER_LOCK_DEADLOCK;
 use errors::{AvailabilityError, NameError, SessionError, SettingError, TransactionError};
 use futures_util::future::join_all;
 use shard::{
@@ -29,9 +30,6 @@ use std::time::Instant;
 use txn::TransactionMode;
 use txn::commit::BranchWork;
 use wire::caps::SERVER_STATUS_IN_TRANS;
-
-/// ER_LOCK_DEADLOCK.
-pub(crate) const DEADLOCK: u16 = 1213;
 
 /// The shard connections of a session, and its transaction.
 #[derive(Default)]
@@ -576,7 +574,7 @@ impl Branches {
                 return e.into();
             }
             // A deadlock error already implies a full rollback.
-            ShardError::Server { err, .. } if err.code == DEADLOCK => {
+            ShardError::Server { err, .. } if err.code == ER_LOCK_DEADLOCK => {
                 return ExecError::Server(err);
             }
             ShardError::Server { err, .. } => err.message,

@@ -2,6 +2,10 @@
 
 use catalog::ShardId;
 use errors::ClientError;
+use errors::number::{
+    ER_DA_INVALID_CONDITION_NUMBER, ER_UNKNOWN_ERROR, ER_WARN_DEPRECATED_SYNTAX,
+    ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT,
+};
 use shard::{ServerConn, Settings, ShardError};
 use std::rc::Rc;
 use wire::reply::{ErrPacket, OkPacket};
@@ -10,8 +14,10 @@ use wire::reply::{ErrPacket, OkPacket};
 const RERUN_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of conditions per statement, like a server's max_error_count.
 const CONDITIONS_MAX: usize = 64;
-/// ER_WARN_DEPRECATED_SYNTAX and ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT.
-const DEPRECATED_SYNTAX: [&str; 2] = ["1287", "1681"];
+const DEPRECATED_SYNTAX: [u16; 2] = [
+    ER_WARN_DEPRECATED_SYNTAX,
+    ER_WARN_DEPRECATED_SYNTAX_NO_REPLACEMENT,
+];
 
 /// A condition: level, code and message.
 pub(crate) type Condition = (String, String, String);
@@ -67,7 +73,11 @@ impl Diagnostics {
     /// Adds the error for a GET DIAGNOSTICS with an invalid condition number.
     pub(crate) fn no_such_condition(&mut self) {
         let text = "Invalid condition number".to_string();
-        self.conditions.push(("Error".into(), "1758".into(), text));
+        self.conditions.push((
+            "Error".into(),
+            ER_DA_INVALID_CONDITION_NUMBER.to_string(),
+            text,
+        ));
     }
 
     /// Creates diagnostics for which only the number of warnings is known.
@@ -105,8 +115,10 @@ impl Diagnostics {
     /// Like [`Self::add`], but omits the warnings about deprecated syntax that every part of a write repeats,
     /// and subtracts them from the counts in the write's `total`.
     pub(crate) fn add_write_part(&mut self, mut part: Diagnostics, total: &mut OkPacket) {
-        let is_repeated =
-            |c: &mut Condition| DEPRECATED_SYNTAX.contains(&&*c.1) && self.conditions.contains(c);
+        let is_repeated = |c: &mut Condition| {
+            DEPRECATED_SYNTAX.contains(&c.1.parse::<u16>().unwrap_or(0))
+                && self.conditions.contains(c)
+        };
         let repeated = part.conditions.extract_if(.., is_repeated).count();
         let counted = format!(" {}", total.warnings);
         total.warnings = total.warnings.saturating_sub(repeated as u16);
@@ -117,14 +129,14 @@ impl Diagnostics {
     }
 
     /// Adds a warning raised by the proxy.
-    pub(crate) fn warn(&mut self, code: &str, text: String) {
+    pub(crate) fn warn(&mut self, code: u16, text: String) {
         self.conditions
             .push(("Warning".to_string(), code.to_string(), text));
     }
 
     /// Adds a warning that has no server equivalent, as ER_UNKNOWN_ERROR.
     pub(crate) fn add_warning(&mut self, text: String) {
-        self.warn("1105", text);
+        self.warn(ER_UNKNOWN_ERROR, text);
     }
 
     /// Removes all notes, for sql_notes=0.

@@ -3,6 +3,7 @@
 
 use super::exec_error::{ExecError, err_packet, shard_error};
 use super::outcome::{Conditions, Outcome};
+use errors::number::ER_PARSE_ERROR;
 use errors::{ClientError, TransactionError};
 use txn::undo::is_killed_by_lock_check;
 use wire::reply::ErrPacket;
@@ -27,11 +28,10 @@ pub(crate) fn rewrite_error(err: &mut ErrPacket) {
 /// Returns true if the statement met a table whose trigger the server failed to parse, as happens when a
 /// deadlock victim is killed at that moment.
 pub(super) fn met_broken_trigger(done: &Result<Outcome, ExecError>) -> bool {
-    const PARSE_ERROR: u16 = 1064;
     // The trigger is unknown if parsing ended before its name.
     let prefixes = ["Trigger '", "Unknown trigger "];
     shard_error(done).is_some_and(|err| {
-        err.code == PARSE_ERROR && prefixes.iter().any(|p| err.message.starts_with(p))
+        err.code == ER_PARSE_ERROR && prefixes.iter().any(|p| err.message.starts_with(p))
     })
 }
 

@@ -1,21 +1,16 @@
 //! Measures each statement of a session and records its statistics.
 
 use super::Session;
-use super::branches::DEADLOCK;
 use super::exec_error::{ExecError, ExecResult};
 use crate::audited_dml::AuditedDml;
 use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use errors::ErrorClass;
+use errors::number::{ER_CON_COUNT_ERROR, ER_LOCK_DEADLOCK, ER_QUERY_INTERRUPTED};
 use shard::ShardCall;
 use smallvec::SmallVec;
 use stats::Measurement;
 use stats::audit::{AuditEvent, DmlDetail};
 use std::time::Instant;
-
-/// ER_QUERY_INTERRUPTED, recorded for a statement whose client disconnected before the response.
-const INTERRUPTED: u16 = 1317;
-/// ER_CON_COUNT_ERROR.
-const NO_CONNECTION: u16 = 1040;
 
 /// Returns the ids of a statement's shards with the response time of each, in microseconds. An error names
 /// no shards, so they are then taken from the requests.
@@ -107,10 +102,11 @@ impl Session {
                 Some(e.code().number)
             }
             Err(ExecError::Server(e)) => Some(e.code),
-            Err(ExecError::Gone) => Some(INTERRUPTED),
+            // The client disconnected before the response.
+            Err(ExecError::Gone) => Some(ER_QUERY_INTERRUPTED),
         };
         m.bytes = m.bytes.max(calls.all().iter().map(|call| call.bytes).sum());
-        if m.error == Some(NO_CONNECTION) {
+        if m.error == Some(ER_CON_COUNT_ERROR) {
             let on_shards = calls.all().iter().map(|call| call.waited).max();
             calls
                 .pool_wait
@@ -161,7 +157,7 @@ impl Session {
         } else if let Some(audited) = &running.audited {
             self.audit_dml(audited, &measurement);
         }
-        if measurement.error == Some(DEADLOCK) {
+        if measurement.error == Some(ER_LOCK_DEADLOCK) {
             statistics.report_deadlock_victim(self.deadlock_victim(measurement.at_ms, calls));
         }
         let digest = running.digest.as_ref().map(|d| d.id);

@@ -8,6 +8,7 @@ use super::client_io::ClientIo;
 use super::exec_error::ExecError;
 use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
+use errors::number::ER_QUERY_INTERRUPTED;
 use errors::{Cause, SessionError};
 use shard::{Lease, Login, ShardError};
 use std::cell::{Cell, RefCell};
@@ -21,9 +22,6 @@ use tokio::time::timeout;
 /// How long a step may take to finish before it is killed. An early KILL may hit the request's prefix, which
 /// makes the connection unusable.
 const SHORT_STEP: Duration = Duration::from_millis(50);
-
-/// ER_QUERY_INTERRUPTED.
-const INTERRUPTED: u16 = 1317;
 
 /// A server thread, with the login needed to kill its statement.
 #[derive(Clone)]
@@ -215,7 +213,7 @@ impl Steps {
             {
                 Err(timed_out())
             }
-            Err(ExecError::Server(err)) if err.code == INTERRUPTED => Err(timed_out()),
+            Err(ExecError::Server(err)) if err.code == ER_QUERY_INTERRUPTED => Err(timed_out()),
             // The pending KILL would hit whatever runs next.
             Ok(_) if lent_by.is_some() => Err(timed_out()),
             done => done,

@@ -4,10 +4,8 @@ use super::branches::Branches;
 use super::client_state::ClientState;
 use super::exec_error::ExecError;
 use catalog::ShardId;
+use errors::number::ER_LOCK_WAIT_TIMEOUT;
 use wire::reply::ErrPacket;
-
-/// ER_LOCK_WAIT_TIMEOUT.
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 impl Branches {
     /// Returns true for a lock wait timeout on a shard that is configured to roll back the whole transaction
@@ -15,7 +13,8 @@ impl Branches {
     pub(crate) fn is_final_timeout(&self, shard: ShardId, err: &ErrPacket) -> bool {
         let branch = self.iter().find(|b| b.shard == shard);
         let known = || branch?.lease.pool().health.known();
-        err.code == LOCK_WAIT_TIMEOUT && known().is_some_and(|d| d.defaults.rolls_back_on_timeout())
+        err.code == ER_LOCK_WAIT_TIMEOUT
+            && known().is_some_and(|d| d.defaults.rolls_back_on_timeout())
     }
 
     /// Must follow `Steps::wait`. Ensures that no KILL remains pending for a later statement, and that a

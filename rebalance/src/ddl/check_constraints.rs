@@ -9,14 +9,12 @@ use crate::model::moving_table::MovingTable;
 use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::SameName;
+use errors::number::ER_CHECK_CONSTRAINT_DUP_NAME;
 use shard::ServerConn;
 use sql::Flavor;
 use sql::ident::quote_name;
 use sql::shown_table::ShownTable;
 use std::ops::Range;
-
-/// ER_CHECK_CONSTRAINT_DUP_NAME.
-const DUPLICATE_NAME: u16 = 3822;
 
 /// Returns the byte ranges of the quoted CHECK names in a `CREATE TABLE`. Empty on MariaDB, where they cannot
 /// conflict.
@@ -50,7 +48,7 @@ pub(crate) fn for_shadow_table(create: &str, table: &MovingTable, flavor: Flavor
 /// Adds the remedy to the error if a shadow table was refused because of a duplicate CHECK name.
 pub(crate) fn with_hint(error: ReshardError, table: &MovingTable) -> ReshardError {
     match error.code {
-        Some(DUPLICATE_NAME) => error.with_context(&format!(
+        Some(ER_CHECK_CONSTRAINT_DUP_NAME) => error.with_context(&format!(
             "another table being moved has a CHECK with the same name as one of {}; cancel the job, and add \
              one of the constraints again without a name",
             table.name

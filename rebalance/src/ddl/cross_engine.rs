@@ -9,6 +9,9 @@ use crate::model::table_names::{MOVE_DATABASE, quoted};
 use crate::server::connections::Servers;
 use catalog::external_server::Translation;
 use catalog::{Catalog, JobId, ShardId, Table, TableDefinition, TableName};
+use errors::number::{
+    ER_BAD_FIELD_ERROR, ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, ER_KEY_COLUMN_DOES_NOT_EXITS,
+};
 use meta_client::MetaService;
 use schema::collation_weights::charset_of;
 use schema::translate::{CollationMap, TranslatedItem, TranslatedTable, mismatches, obstacles};
@@ -20,8 +23,11 @@ use sql::literal::quote_string;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// ER_KEY_COLUMN_DOES_NOT_EXITS, ER_BAD_FIELD_ERROR, ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN.
-const UNKNOWN_COLUMN: [u16; 3] = [1072, 1054, 3820];
+const UNKNOWN_COLUMN: [u16; 3] = [
+    ER_KEY_COLUMN_DOES_NOT_EXITS,
+    ER_BAD_FIELD_ERROR,
+    ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN,
+];
 
 /// A translated definition, or every obstacle to the translation.
 pub type TranslationResult = Result<Translation, Vec<String>>;

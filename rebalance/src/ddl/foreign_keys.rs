@@ -10,14 +10,12 @@ use crate::model::table_names::{MOVE_DATABASE, quoted};
 use crate::server::connections::Servers;
 use catalog::definition::ForeignKey;
 use catalog::{SameName, TableName};
+use errors::number::ER_CANT_DROP_FIELD_OR_KEY;
 use schema::foreign_key_text::constraint;
 use schema::read::{ForeignKeyReference, own_foreign_keys, references, table_comment};
 use shard::{ServerConn, ShardError};
 use sql::ident::quote_name;
 use sql::literal::quote_string;
-
-/// ER_CANT_DROP_FIELD_OR_KEY.
-const CANT_DROP_KEY: u16 = 1091;
 
 /// Session settings for changing foreign keys: the rows are already verified, and tables outside the job are
 /// in use.
@@ -48,7 +46,7 @@ pub(crate) async fn sync(
         let changes = changes.join(", ");
         let sql = format!("ALTER TABLE {table} {changes} /* {MOVE_DATABASE} */");
         match conn.run(&sql).await {
-            Err(ShardError::Server { err, .. }) if err.code == CANT_DROP_KEY => {
+            Err(ShardError::Server { err, .. }) if err.code == ER_CANT_DROP_FIELD_OR_KEY => {
                 reload_keys(conn, name).await?;
                 conn.run(&sql).await?
             }

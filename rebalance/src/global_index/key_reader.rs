@@ -4,6 +4,7 @@ use super::error::IndexError;
 use crate::model::primary_key::{Literal, PrimaryKey};
 use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
 use catalog::{Capability, Placement, ShardId};
+use errors::number::ER_NO_SUCH_TABLE;
 use router::plan::global_keys::{
     GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals,
 };
@@ -16,8 +17,6 @@ use txn::undo::before_images;
 pub(super) const CHUNK_ROWS: u32 = 2_000;
 /// Values per statement. MariaDB turns longer IN lists into subqueries.
 pub(super) const BATCH_VALUES: usize = 500;
-/// ER_NO_SUCH_TABLE.
-const NO_SUCH_TABLE: u16 = 1146;
 
 /// A position in the order of a key.
 pub(super) type Bound = Vec<Literal>;
@@ -250,7 +249,7 @@ impl KeyReader {
 
 fn or_no_undo_log<T: Default>(read: Result<T, ShardError>) -> Result<T, ShardError> {
     match read {
-        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(T::default()),
+        Err(ShardError::Server { err, .. }) if err.code == ER_NO_SUCH_TABLE => Ok(T::default()),
         other => other,
     }
 }

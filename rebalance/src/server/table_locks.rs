@@ -3,6 +3,7 @@
 use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::{Capability, ShardId};
+use errors::number::ER_QUERY_INTERRUPTED;
 use shard::{ServerConn, ShardError, kill_query};
 use std::pin::pin;
 use std::time::Duration;
@@ -10,8 +11,6 @@ use std::time::Duration;
 /// MySQL has no NOWAIT for `LOCK TABLES` and no `lock_wait_timeout` below one second, so the statement is
 /// killed after this time.
 const QUEUED_MAX: Duration = Duration::from_millis(80);
-/// ER_QUERY_INTERRUPTED.
-const INTERRUPTED: u16 = 1317;
 
 /// Returns the NOWAIT clause if the server supports it. An external server's tables may be in constant use,
 /// so there only a queued request gets the lock.
@@ -57,7 +56,7 @@ pub(crate) async fn try_lock(
     };
     conn.absorb_late_kill().await?;
     match locked {
-        Err(ShardError::Server { err, .. }) if err.code == INTERRUPTED => {
+        Err(ShardError::Server { err, .. }) if err.code == ER_QUERY_INTERRUPTED => {
             let text = format!("a transaction on {} uses the tables", conn.shard);
             Err(ReshardError::in_use(text))
         }

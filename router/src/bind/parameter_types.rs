@@ -18,7 +18,7 @@ const EXACT_AS_DOUBLE: f64 = 1e15;
 /// Maximum digits of a DECIMAL after the point; the same limit is applied before the point.
 const DECIMAL_DIGITS_MAX: usize = 30;
 /// Numbers outside this range are treated as years in some comparisons but not in others.
-const YEARS: RangeInclusive<u16> = 1901..=2155;
+const YEARS: RangeInclusive<u16> = 1_901..=2_155;
 
 /// True for SET, KILL and CREATE TABLE, in which values may be inlined for `?`.
 pub fn takes_values(plan: &Plan) -> bool {

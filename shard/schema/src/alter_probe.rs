@@ -4,15 +4,27 @@
 use crate::{exact_definition, read, show_create};
 use catalog::global_index::INDEX_TABLE_PREFIX;
 use catalog::{Table, TableDefinition, TableName};
+use errors::number::{
+    ER_ALTER_OPERATION_NOT_SUPPORTED, ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, ER_BAD_FIELD_ERROR,
+    ER_DUP_FIELDNAME, ER_DUP_KEYNAME, ER_KEY_COLUMN_DOES_NOT_EXITS,
+};
 use router::plan::ddl::method::ServerAlgorithm;
 use shard::{ServerConn, ShardError};
 use sql::ddl::AlterClauses;
 use wire::reply::ErrPacket;
 
 /// Codes with which a server refuses an ALGORITHM or LOCK.
-const UNSUPPORTED_CODES: [u16; 2] = [1845, 1846];
+const UNSUPPORTED_CODES: [u16; 2] = [
+    ER_ALTER_OPERATION_NOT_SUPPORTED,
+    ER_ALTER_OPERATION_NOT_SUPPORTED_REASON,
+];
 /// Codes for an unknown or duplicate column or index, which the real table would give too.
-const MISTAKE_CODES: [u16; 4] = [1054, 1060, 1061, 1072];
+const MISTAKE_CODES: [u16; 4] = [
+    ER_BAD_FIELD_ERROR,
+    ER_DUP_FIELDNAME,
+    ER_DUP_KEYNAME,
+    ER_KEY_COLUMN_DOES_NOT_EXITS,
+];
 
 /// The effect of an ALTER TABLE.
 #[derive(Debug, Clone)]

@@ -9,6 +9,7 @@ use catalog::routine::{
 };
 use catalog::{Capability, Catalog, ShardId};
 use errors::AvailabilityError;
+use errors::number::ER_SP_DOES_NOT_EXIST;
 use futures_util::future::join_all;
 use router::analyze::routine::{calls, changes, has_dynamic_sql};
 use router::analyze::stored_locks::may_lock;
@@ -24,8 +25,6 @@ use std::rc::Rc;
 
 /// Timeout for the lock that serializes installations, in seconds.
 const LOCK_WAIT_S: u32 = 30;
-/// ER_SP_DOES_NOT_EXIST.
-const NO_ROUTINE: u16 = 1305;
 
 /// Collects the routines that the catalog lacks, and installs them. Changes nothing before
 /// [`RoutineSync::install`].
@@ -350,7 +349,7 @@ pub async fn show_create(
 ) -> Result<Option<RoutineDefinition>, ShardError> {
     let sql = format!("SHOW CREATE {} {}", id.kind.keyword(), id.name.quoted());
     let row = match rows(conn, &sql).await {
-        Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => return Ok(None),
+        Err(ShardError::Server { err, .. }) if err.code == ER_SP_DOES_NOT_EXIST => return Ok(None),
         rows => rows?.into_iter().next().unwrap_or_default(),
     };
     let cell = |at: usize| row.get(at).cloned().unwrap_or_default();

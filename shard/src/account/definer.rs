@@ -3,11 +3,15 @@
 //! Each cluster user who has defined such an object gets a locked account with that user's privileges. It has
 //! the user's name, so that SHOW CREATE and information_schema show the expected definer.
 
-use super::privileges::{NO_ROUTINE, target};
+use super::privileges::target;
 use super::{AccountId, ManagementConn, lock_name, server_grants};
 use crate::error::ShardError;
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName};
+use errors::number::{
+    ER_NONEXISTING_GRANT, ER_NONEXISTING_PROC_GRANT, ER_NONEXISTING_TABLE_GRANT,
+    ER_PASSWORD_NO_MATCH, ER_SP_DOES_NOT_EXIST, ER_SPECIFIC_ACCESS_DENIED_ERROR,
+};
 use sql::ident::quote_name;
 use sql::literal::quote_string;
 
@@ -22,8 +26,6 @@ const DROPPED_HOST: &str = "shardwright_dropped";
 const LOCK: &str = "definers";
 /// Timeout for that lock, in seconds.
 const LOCK_S: u32 = 5;
-/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
-const PRIVILEGE_MISSING: u16 = 1227;
 
 /// The definer of a view, routine, trigger or event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,7 +153,7 @@ impl ManagementConn {
             let grant = format!("GRANT {gone} ON {on} TO {account}");
             match self.conn.run_write(&grant).await {
                 // DROP DATABASE has left the grant behind.
-                Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => {
+                Err(ShardError::Server { err, .. }) if err.code == ER_SP_DOES_NOT_EXIST => {
                     self.revoke_without_binlog(&revoke).await?
                 }
                 granted => {
@@ -219,7 +221,15 @@ impl ManagementConn {
     /// Runs a REVOKE; a grant that is already gone is not an error.
     async fn revoke(&mut self, sql: &str) -> Result<(), ShardError> {
         match self.conn.run_write(sql).await {
-            Err(ShardError::Server { err, .. }) if [1133, 1141, 1147, 1403].contains(&err.code) => {
+            Err(ShardError::Server { err, .. })
+                if [
+                    ER_PASSWORD_NO_MATCH,
+                    ER_NONEXISTING_GRANT,
+                    ER_NONEXISTING_TABLE_GRANT,
+                    ER_NONEXISTING_PROC_GRANT,
+                ]
+                .contains(&err.code) =>
+            {
                 Ok(())
             }
             other => other.map(drop),
@@ -230,7 +240,7 @@ impl ManagementConn {
     async fn revoke_without_binlog(&mut self, sql: &str) -> Result<(), ShardError> {
         match self.conn.run("SET SESSION sql_log_bin = 0").await {
             // An account that manages replicas has this privilege.
-            Err(ShardError::Server { err, .. }) if err.code == PRIVILEGE_MISSING => {
+            Err(ShardError::Server { err, .. }) if err.code == ER_SPECIFIC_ACCESS_DENIED_ERROR => {
                 return self.revoke(sql).await;
             }
             other => drop(other?),

@@ -4,6 +4,7 @@ use super::{AccountId, AccountName, ManagementConn, account, pattern};
 use crate::error::ShardError;
 use catalog::Privilege::*;
 use catalog::{Capability, GrantLevel, Grants, PrivilegeSet};
+use errors::number::{ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
@@ -25,9 +26,6 @@ const DDL: PrivilegeSet = PrivilegeSet::DDL.with(PrivilegeSet::of(&[
 /// The role with which the proxy creates its own temporary tables. An account with that privilege would let
 /// a stored program hide a table from another definer's code.
 pub const TEMPORARY_ROLE: &str = "shardwright_temporary";
-/// ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST.
-const NO_TABLE: u16 = 1146;
-pub(super) const NO_ROUTINE: u16 = 1305;
 
 /// Returns the server privileges of account `id`, whose users have `grants`. Global privileges are granted on
 /// each of `databases`, so that they never reach the server's own.
@@ -146,9 +144,9 @@ impl ManagementConn {
             .run_write(&format!("GRANT {set} ON {on} TO {grantee}"))
             .await
         {
-            Err(ShardError::Server { err, .. }) if err.code == NO_ROUTINE => Ok(()),
+            Err(ShardError::Server { err, .. }) if err.code == ER_SP_DOES_NOT_EXIST => Ok(()),
             // A server accepts a missing table only together with CREATE.
-            Err(ShardError::Server { err, .. }) if err.code == NO_TABLE => {
+            Err(ShardError::Server { err, .. }) if err.code == ER_NO_SUCH_TABLE => {
                 self.conn
                     .run_write(&format!("GRANT CREATE, {set} ON {on} TO {grantee}"))
                     .await?;

@@ -5,16 +5,16 @@
 
 use super::ManagementConn;
 use crate::error::ShardError;
-
-/// ER_ACCESS_DENIED_NO_PASSWORD_ERROR, which GRANT returns to an account without the role's ADMIN OPTION.
-const NOT_ROLE_ADMIN: u16 = 1698;
+use errors::number::ER_ACCESS_DENIED_NO_PASSWORD_ERROR;
 
 impl ManagementConn {
     /// Grants one of the cluster's roles, whose name needs no quoting, to `grantee`, given as SQL.
     pub(super) async fn grant_role(&mut self, role: &str, grantee: &str) -> Result<(), ShardError> {
         let grant = format!("GRANT {role} TO {grantee}");
         match self.conn.run_write(&grant).await {
-            Err(ShardError::Server { err, .. }) if self.mariadb && err.code == NOT_ROLE_ADMIN => {}
+            // The account lacks the role's ADMIN OPTION.
+            Err(ShardError::Server { err, .. })
+                if self.mariadb && err.code == ER_ACCESS_DENIED_NO_PASSWORD_ERROR => {}
             other => return other.map(drop),
         }
         // Not in the binlog: a row event could conflict with the grants of a replica or a restored server.

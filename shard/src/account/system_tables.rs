@@ -8,6 +8,7 @@ use crate::conn::ServerConn;
 use crate::error::ShardError;
 use crate::login::Login;
 use catalog::Capability;
+use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
@@ -54,8 +55,7 @@ const TABLES: [&str; 8] = [
     "CREATE TABLE IF NOT EXISTS shardwright_sys.version (version INT UNSIGNED NOT NULL PRIMARY KEY) \
      ENGINE=InnoDB",
 ];
-/// ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR.
-const MISSING: [u16; 2] = [1146, 1049];
+const MISSING: [u16; 2] = [ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR];
 
 /// Returns an SQL expression for the name of an internal named lock. Clients can take named locks too and
 /// must not guess it, so it includes the cluster name, which is random and unreadable to clients.

@@ -4,12 +4,11 @@ use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::{Capability, TableName};
+use errors::number::ER_PARSE_ERROR;
 use std::collections::BTreeMap;
 
 /// The start of a statement that is read, in characters.
 const STATEMENT_CHARS_MAX: usize = 8_000;
-/// ER_PARSE_ERROR.
-const SYNTAX_ERROR: u16 = 1064;
 
 /// A row by column name, with NULL as the empty string.
 pub type NamedRow = BTreeMap<String, String>;
@@ -143,7 +142,7 @@ impl ServerConn {
             ))
             .await
         };
-        if matches!(&rows, Err(ShardError::Server { err, .. }) if err.code == SYNTAX_ERROR) {
+        if matches!(&rows, Err(ShardError::Server { err, .. }) if err.code == ER_PARSE_ERROR) {
             rows = self.diagnostic_rows(&show("EXPLAIN")).await;
         }
         match rows {

@@ -5,6 +5,11 @@ use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::SameName;
 use catalog::{Capability, Table, TableName};
+use errors::number::{
+    ER_CHECK_CONSTRAINT_VIOLATED, ER_CHECK_NOT_IMPLEMENTED, ER_INVALID_JSON_VALUE_FOR_FUNC_INDEX,
+    ER_NO_PARTITION_FOR_GIVEN_VALUE, ER_TOO_BIG_ROWSIZE, ER_TRUNCATED_WRONG_VALUE_FOR_FIELD,
+    ER_WRONG_VALUE_FOR_TYPE,
+};
 use sql::ident::{quote_name, quote_names, quote_qualified};
 use sql::literal::quote_string;
 use std::rc::Rc;
@@ -17,7 +22,15 @@ const COPY: &str = "shardwright validation";
 /// constraints. What a PostgreSQL shard cannot hold counts too.
 pub fn is_data_error(err: &ErrPacket) -> bool {
     /// Such errors without a specific SQLSTATE class.
-    const OTHERS: [u16; 7] = [1118, 1178, 1366, 1411, 1526, 3819, 3903];
+    const OTHERS: [u16; 7] = [
+        ER_TOO_BIG_ROWSIZE,
+        ER_CHECK_NOT_IMPLEMENTED,
+        ER_TRUNCATED_WRONG_VALUE_FOR_FIELD,
+        ER_WRONG_VALUE_FOR_TYPE,
+        ER_NO_PARTITION_FOR_GIVEN_VALUE,
+        ER_CHECK_CONSTRAINT_VIOLATED,
+        ER_INVALID_JSON_VALUE_FOR_FUNC_INDEX,
+    ];
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
 }
 

@@ -3,11 +3,9 @@
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::Capability;
+use errors::number::ER_INCORRECT_GLOBAL_LOCAL_VAR;
 use sql::literal::quote_string;
 use std::collections::BTreeMap;
-
-/// ER_INCORRECT_GLOBAL_LOCAL_VAR: the variable has no session scope.
-const GLOBAL_ONLY: u16 = 1238;
 
 impl ServerConn {
     /// Returns a global variable as the server prints it. `name` must be a valid variable name.
@@ -21,7 +19,10 @@ impl ServerConn {
     pub async fn has_session_scope(&mut self, name: &str) -> Result<bool, ShardError> {
         match self.run(&format!("SELECT @@session.{name}")).await {
             Ok(_) => Ok(true),
-            Err(ShardError::Server { err, .. }) if err.code == GLOBAL_ONLY => Ok(false),
+            // The variable has no session scope.
+            Err(ShardError::Server { err, .. }) if err.code == ER_INCORRECT_GLOBAL_LOCAL_VAR => {
+                Ok(false)
+            }
             Err(e) => Err(e),
         }
     }

@@ -3,17 +3,11 @@
 use crate::conn::{ConnClass, ServerConn};
 use crate::error::ShardError;
 use crate::login::Login;
+use errors::number::{ER_KILL_DENIED_ERROR, ER_NO_SUCH_THREAD, ER_SIGNAL_EXCEPTION};
 use std::rc::Rc;
 use std::time::Duration;
 use supervisor::Backoff;
 
-/// ER_NO_SUCH_THREAD.
-const NO_SUCH_THREAD: u16 = 1094;
-/// ER_KILL_DENIED_ERROR. While a trigger or routine runs as its definer, the thread's own account cannot kill
-/// it.
-const NOT_OWNER: u16 = 1095;
-/// ER_SIGNAL_EXCEPTION, with which a conditional KILL reports that the thread is committing.
-const IS_COMMITTING: u16 = 1644;
 /// How long, and at what interval, KILL is retried while the thread commits or runs as a definer.
 const RETRY_FOR: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_millis(2);
@@ -59,8 +53,10 @@ impl ServerConn {
                 return result.map(drop);
             };
             match err.code {
-                NOT_OWNER | IS_COMMITTING if retries.wait().await => {}
-                NO_SUCH_THREAD | IS_COMMITTING => return Ok(()),
+                // While a trigger or routine runs as its definer, the thread's own account cannot kill
+                // it. A conditional KILL signals that the thread is committing.
+                ER_KILL_DENIED_ERROR | ER_SIGNAL_EXCEPTION if retries.wait().await => {}
+                ER_NO_SUCH_THREAD | ER_SIGNAL_EXCEPTION => return Ok(()),
                 _ => return result.map(drop),
             }
         }

@@ -3,9 +3,10 @@
 use crate::account::TEMPORARY_ROLE;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
+use errors::number::{ER_REQUIRES_PRIMARY_KEY, ER_TABLE_WITHOUT_PK};
 
 /// Error codes for a missing primary key under innodb_force_primary_key or sql_require_primary_key.
-pub const LACKS_PRIMARY_KEY: [u16; 2] = [1173, 3750];
+pub const LACKS_PRIMARY_KEY: [u16; 2] = [ER_REQUIRES_PRIMARY_KEY, ER_TABLE_WITHOUT_PK];
 /// An invisible primary key that preserves insertion order. AUTO_INCREMENT would change LAST_INSERT_ID(), and
 /// a table can have only one such column.
 const ADDED_KEY: &str =

@@ -1,6 +1,10 @@
 //! Reads variables from a server as SQL literals that reproduce their values on any connection.
 
 use crate::{ServerConn, ShardError, TextRow};
+use errors::number::{
+    ER_INCORRECT_GLOBAL_LOCAL_VAR, ER_PARSE_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE,
+    ER_UNRESOLVED_HINT_NAME, ER_WARN_UNKNOWN_QB_NAME,
+};
 use sql::ident::quote_name;
 use sql::literal::hex_string;
 use sql::parameters::ParameterValue;
@@ -30,16 +34,21 @@ pub async fn hinted_variables(
     names: &[String],
 ) -> Result<Option<Vec<VariableValue>>, ShardError> {
     // Other hints may name query blocks and tables that this statement lacks.
-    const UNRESOLVED: [&str; 2] = ["3127", "3128"];
-    // ER_PARSE_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE, ER_INCORRECT_GLOBAL_LOCAL_VAR.
-    const NO_VARIABLE: [u16; 3] = [1064, 1193, 1238];
+    const UNRESOLVED: [u16; 2] = [ER_WARN_UNKNOWN_QB_NAME, ER_UNRESOLVED_HINT_NAME];
+    const NO_VARIABLE: [u16; 3] = [
+        ER_PARSE_ERROR,
+        ER_UNKNOWN_SYSTEM_VARIABLE,
+        ER_INCORRECT_GLOBAL_LOCAL_VAR,
+    ];
     conn.plan_no_warnings();
     let values = match variables_with_hints(conn, comment, names).await {
         Err(ShardError::Server { err, .. }) if NO_VARIABLE.contains(&err.code) => return Ok(None),
         values => values?,
     };
     let warnings = conn.warnings().await?;
-    let is_taken = warnings.iter().all(|w| UNRESOLVED.contains(&&*w.code));
+    let is_taken = warnings
+        .iter()
+        .all(|w| UNRESOLVED.contains(&w.code.parse::<u16>().unwrap_or(0)));
     Ok(is_taken.then_some(values))
 }
 

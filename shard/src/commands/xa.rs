@@ -6,6 +6,9 @@ use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
 use catalog::Capability;
+use errors::number::{
+    ER_DUP_ENTRY, ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_XA_RBROLLBACK, ER_XAER_NOTA,
+};
 use std::rc::Rc;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
@@ -17,14 +20,6 @@ pub(crate) const COMMIT_ROLE: &str = "shardwright_commit";
 /// this id, and the record is purged like any other.
 pub(crate) const BARRIER_WRITE: &str = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
     VALUES (CONCAT(X'00000000000000', LEFT(UNHEX(SHA2(UUID(), 256)), 9)), 'aborted', SYSDATE())";
-/// ER_DUP_ENTRY.
-const DUPLICATE: u16 = 1062;
-/// ER_SPECIFIC_ACCESS_DENIED_ERROR.
-const NO_PRIVILEGE: u16 = 1227;
-/// XAER_NOTA.
-const UNKNOWN_XID: u16 = 1397;
-/// XA_RBROLLBACK: the branch was rolled back because it changed nothing.
-const ROLLED_BACK: u16 = 1402;
 
 /// A row of XA RECOVER: formatID, gtrid length, and the concatenated gtrid and bqual.
 pub type PreparedBranch = [String; 3];
@@ -159,7 +154,7 @@ impl ServerConn {
             .await
         {
             Ok(_) => Ok(false),
-            Err(ShardError::Server { err, .. }) if err.code == DUPLICATE => {
+            Err(ShardError::Server { err, .. }) if err.code == ER_DUP_ENTRY => {
                 let decided = self.decision(gid).await?;
                 if self.term.is_marked() {
                     // KILL makes a commit visible that no replica has, and a failover would lose it.
@@ -222,8 +217,9 @@ impl ServerConn {
     pub async fn end_prepared(&mut self, xid: &str, commit: bool) -> Result<bool, ShardError> {
         let verb = if commit { "COMMIT" } else { "ROLLBACK" };
         let ended = |err: &ErrPacket| match err.code {
-            UNKNOWN_XID => Some(false),
-            ROLLED_BACK => Some(true),
+            ER_XAER_NOTA => Some(false),
+            // The branch was rolled back because it changed nothing.
+            ER_XA_RBROLLBACK => Some(true),
             _ => None,
         };
         match self.run_internal_write(&format!("XA {verb} {xid}")).await {
@@ -247,7 +243,9 @@ impl ServerConn {
              AND trx_started < CONVERT_TZ(UTC_TIMESTAMP() - INTERVAL {age_s} SECOND, '+00:00', 'SYSTEM')"
         );
         match self.run_internal(&sql).await {
-            Err(ShardError::Server { err, .. }) if err.code == NO_PRIVILEGE => Ok(false),
+            Err(ShardError::Server { err, .. }) if err.code == ER_SPECIFIC_ACCESS_DENIED_ERROR => {
+                Ok(false)
+            }
             response => Ok(response?.number() != Some(0)),
         }
     }

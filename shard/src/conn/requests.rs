@@ -5,6 +5,7 @@ use super::ServerConn;
 use crate::call_timing::CallTimer;
 use crate::error::ShardError;
 use crate::prepared::{ONCE, StatementKey};
+use errors::number::ER_MAX_PREPARED_STMT_COUNT_REACHED;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use wire::command::execute::Execution;
@@ -16,8 +17,6 @@ use wire::framer::Expect;
 use wire::packet::{HEADER_LEN, MAX_PAYLOAD};
 use wire::reply::ErrPacket;
 
-/// ER_MAX_PREPARED_STMT_COUNT_REACHED.
-const TOO_MANY_PREPARED: u16 = 1461;
 /// Pauses before a PREPARE is retried. Together they outlast a health check, at which other proxies evict.
 const EVICTION_PAUSES_MS: [u64; 9] = [0, 5, 20, 100, 250, 500, 750, 1_000, 1_500];
 
@@ -181,7 +180,7 @@ impl ServerConn {
         loop {
             self.queue_evicted();
             let refusal = match self.prepare_once(text).await? {
-                Err(err) if err.code == TOO_MANY_PREPARED => err,
+                Err(err) if err.code == ER_MAX_PREPARED_STMT_COUNT_REACHED => err,
                 done => return Ok(done),
             };
             let health = self.health.as_ref();

@@ -4,15 +4,13 @@ use super::ServerConn;
 use super::liveness::wait_while_live;
 use crate::error::ShardError;
 use crate::timeouts::Limit;
+use errors::number::ER_TOO_BIG_SELECT;
 use std::future::poll_fn;
 use wire::column::{ResultColumn, decode_text_row};
 use wire::command::prepare::{PrepareOk, Prepared};
 use wire::framer::{Control, Expect, Framer, Step};
 use wire::packet::{HEADER_LEN, split_packet};
 use wire::reply::{ErrPacket, OkPacket};
-
-/// ER_TOO_BIG_SELECT.
-const TOO_BIG_SELECT: u16 = 1104;
 
 /// Maximum size of a buffered response, in bytes.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
@@ -156,7 +154,7 @@ impl ServerConn {
         let limit = self.timeouts.own();
         match self.run_within(text, limit).await {
             // The session's max_join_size must not apply to internal statements.
-            Err(ShardError::Server { err, .. }) if err.code == TOO_BIG_SELECT => {
+            Err(ShardError::Server { err, .. }) if err.code == ER_TOO_BIG_SELECT => {
                 let text = format!("/*M! SET STATEMENT sql_big_selects = 1 FOR */ {text}");
                 let state_changed = self.state_changed;
                 let response = Box::pin(self.run_within(&text, limit)).await;

@@ -11,10 +11,11 @@ use super::global_row_lock::RowChange;
 use super::lock_procedure::BIG_SELECTS;
 use super::name::{self, ALL_ROWS, GID, SYSTEM_COLUMNS};
 use super::table::{UndoTable, has_delete_trigger, is_unique, shares_column};
-use super::triggers::{OUTDATED, UndoTrigger};
+use super::triggers::{UndoTrigger, outdated_errors};
 use catalog::TableName;
 use catalog::definition::{Action, ForeignKey};
 use errors::TransactionError;
+use errors::number::{ER_CANT_UPDATE_USED_TABLE_IN_SF_OR_TRG, ER_ROW_IS_REFERENCED_2};
 use schema::child_keys::ChildKey;
 use sql::ident::quote_name;
 use sql::literal::quote_string;
@@ -229,7 +230,9 @@ impl<'f> Cascade<'f> {
             )
         };
         format!(
-            "BEGIN DECLARE EXIT HANDLER FOR 1442, {OUTDATED} {}{}{}IF matched THEN {action}END IF; END; ",
+            "BEGIN DECLARE EXIT HANDLER FOR {ER_CANT_UPDATE_USED_TABLE_IN_SF_OR_TRG}, {} \
+             {}{}{}IF matched THEN {action}END IF; END; ",
+            outdated_errors(),
             refuse_cascade(&key.name),
             String::from_iter(indexes.into_iter().map(lock)),
             count(child, self.children(child, READ, key, row))
@@ -265,7 +268,9 @@ fn restrict(child: &TableName, key: &ForeignKey) -> String {
         quote_name(&key.name)
     );
     let text = quote_string(&text);
-    format!("SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = 1451, MESSAGE_TEXT = {text}; ")
+    format!(
+        "SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = {ER_ROW_IS_REFERENCED_2}, MESSAGE_TEXT = {text}; "
+    )
 }
 
 /// SQL that fails because the action of this foreign key could not be undone.

@@ -11,7 +11,7 @@ use super::lock_procedure::{BIG_SELECTS, Operation};
 use super::name::{ALL_ROWS, UNDOING};
 use super::restrictions::NotUndoable;
 use super::table::UndoTable;
-use super::triggers::{OUTDATED, UndoTrigger};
+use super::triggers::{UndoTrigger, outdated_errors};
 use super::{column, key_overlap};
 use catalog::TableName;
 use catalog::definition::{Column, ForeignKey};
@@ -82,7 +82,10 @@ impl<'l> Walk<'l> {
     fn paths(&mut self, event: &str) -> Result<String, NotUndoable> {
         // An outdated path must not abort the others.
         let apart = |path: String| {
-            format!("BEGIN DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {path}END; ")
+            format!(
+                "BEGIN DECLARE EXIT HANDLER FOR {} BEGIN END; {path}END; ",
+                outdated_errors()
+            )
         };
         let lineage = self.lineage;
         let mut paths = String::new();

@@ -10,10 +10,17 @@
 use super::constraint_checks::{FOREIGN_KEY_ERRORS, Reversal, VALUE_ERRORS};
 use super::entry::{Change, ColumnState, Entry, Restore, RowState};
 use super::name::{LOCK_TABLE, PROVISIONAL};
-use super::queries::NO_SUCH_TABLE;
 use super::statements::{list, lock_branch, span};
 use super::table::{UndoTable, purge};
 use catalog::TableName;
+use errors::number::{
+    EE_WRITE, ER_BAD_NULL_ERROR, ER_CHECKREAD, ER_CONNECTION_KILLED, ER_DATA_OUT_OF_RANGE,
+    ER_DISK_FULL, ER_DUP_ENTRY, ER_DUP_ENTRY_WITH_KEY_NAME, ER_ERROR_ON_WRITE, ER_GET_ERRNO,
+    ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT, ER_LOCK_TABLE_FULL, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE,
+    ER_OPTION_PREVENTS_STATEMENT, ER_OUT_OF_RESOURCES, ER_OUT_OF_SORTMEMORY, ER_OUTOFMEMORY,
+    ER_QUERY_INTERRUPTED, ER_READ_ONLY_MODE, ER_RECORD_FILE_FULL, ER_SERVER_SHUTDOWN,
+    ER_STATEMENT_TIMEOUT, ER_TABLE_DEF_CHANGED, ER_UNKNOWN_COM_ERROR,
+};
 use sql::literal::hex_bytes;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Formatter};
@@ -24,13 +31,37 @@ use std::rc::Rc;
 const CHANGES_MAX: usize = 1_000;
 
 /// Row errors that no setting avoids: duplicate keys, and values that a user trigger cannot compute.
-const ROW_ERRORS: [u16; 4] = [1048, 1062, 1586, 1690];
+const ROW_ERRORS: [u16; 4] = [
+    ER_BAD_NULL_ERROR,
+    ER_DUP_ENTRY,
+    ER_DUP_ENTRY_WITH_KEY_NAME,
+    ER_DATA_OUT_OF_RANGE,
+];
 
 /// Transient errors: lock conflicts, KILL and time limits, a server that is shutting down or read-only, and
 /// lack of disk space or memory.
 const TRANSIENT_ERRORS: [u16; 21] = [
-    1020, 1205, 1213, 1412, 3572, 1317, 1927, 1969, 1047, 1053, 1290, 1836, 3, 1021, 1026, 1030,
-    1114, 1037, 1038, 1041, 1206,
+    ER_CHECKREAD,
+    ER_LOCK_WAIT_TIMEOUT,
+    ER_LOCK_DEADLOCK,
+    ER_TABLE_DEF_CHANGED,
+    ER_LOCK_NOWAIT,
+    ER_QUERY_INTERRUPTED,
+    ER_CONNECTION_KILLED,
+    ER_STATEMENT_TIMEOUT,
+    ER_UNKNOWN_COM_ERROR,
+    ER_SERVER_SHUTDOWN,
+    ER_OPTION_PREVENTS_STATEMENT,
+    ER_READ_ONLY_MODE,
+    EE_WRITE,
+    ER_DISK_FULL,
+    ER_ERROR_ON_WRITE,
+    ER_GET_ERRNO,
+    ER_RECORD_FILE_FULL,
+    ER_OUTOFMEMORY,
+    ER_OUT_OF_SORTMEMORY,
+    ER_OUT_OF_RESOURCES,
+    ER_LOCK_TABLE_FULL,
 ];
 
 /// The server's response to an undo statement.
@@ -199,7 +230,7 @@ impl Compensation {
             (
                 Phase::DeleteLockRecords,
                 UndoResponse::Refused {
-                    code: NO_SUCH_TABLE,
+                    code: ER_NO_SUCH_TABLE,
                     ..
                 },
             )

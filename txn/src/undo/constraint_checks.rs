@@ -5,15 +5,35 @@ use super::column;
 use super::table::UndoTable;
 use catalog::TableName;
 use catalog::definition::ForeignKey;
+use errors::number::{
+    ER_CHECK_CONSTRAINT_VIOLATED, ER_CONSTRAINT_FAILED, ER_DATA_TOO_LONG, ER_DIVISION_BY_ZERO,
+    ER_NO_REFERENCED_ROW, ER_NO_REFERENCED_ROW_2, ER_ROW_IS_REFERENCED, ER_ROW_IS_REFERENCED_2,
+    ER_TRUNCATED_WRONG_VALUE, ER_TRUNCATED_WRONG_VALUE_FOR_FIELD, ER_WARN_DATA_OUT_OF_RANGE,
+    WARN_DATA_TRUNCATED,
+};
 use sql::literal::{hex_bytes, quote_string};
 use std::ops::RangeInclusive;
 
 /// The `sql_mode` of undo connections, without strict mode.
 const NOT_STRICT: &str = "'ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO'";
 /// Foreign key errors.
-pub(super) const FOREIGN_KEY_ERRORS: [u16; 4] = [1216, 1217, 1451, 1452];
+pub(super) const FOREIGN_KEY_ERRORS: [u16; 4] = [
+    ER_NO_REFERENCED_ROW,
+    ER_ROW_IS_REFERENCED,
+    ER_ROW_IS_REFERENCED_2,
+    ER_NO_REFERENCED_ROW_2,
+];
 /// Errors of CHECK constraints, and of strict mode for the value of a generated column.
-pub(super) const VALUE_ERRORS: [u16; 8] = [1264, 1265, 1292, 1365, 1366, 1406, 3819, 4025];
+pub(super) const VALUE_ERRORS: [u16; 8] = [
+    ER_WARN_DATA_OUT_OF_RANGE,
+    WARN_DATA_TRUNCATED,
+    ER_TRUNCATED_WRONG_VALUE,
+    ER_DIVISION_BY_ZERO,
+    ER_TRUNCATED_WRONG_VALUE_FOR_FIELD,
+    ER_DATA_TOO_LONG,
+    ER_CHECK_CONSTRAINT_VIOLATED,
+    ER_CONSTRAINT_FAILED,
+];
 
 /// A statement that reverts changes.
 #[derive(Debug)]

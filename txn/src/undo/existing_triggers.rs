@@ -4,6 +4,7 @@ use super::name;
 use super::queries::texts;
 use super::triggers::UndoTrigger;
 use catalog::TableName;
+use errors::number::{ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST};
 use shard::{ServerConn, ShardError};
 use sql::ident::quote_qualified;
 use sql::literal::quote_string;
@@ -59,7 +60,7 @@ pub(super) async fn create(
     existing: &[ExistingTrigger],
 ) -> Result<(), ShardError> {
     /// The name is in use on another table, which once had this table's name.
-    const ON_OTHER_TABLE: [u16; 2] = [1359, 1360];
+    const ON_OTHER_TABLE: [u16; 2] = [ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST];
     let is_later = |other: &&ExistingTrigger| {
         other.on == trigger.on
             && other.when == trigger.when

@@ -12,6 +12,7 @@ use super::name::{LOCK_TABLE, table_hash};
 use super::queries::system_table_comment;
 use crate::recovery_service::random;
 use catalog::TableName;
+use errors::number::ER_NO_SUCH_THREAD;
 use shard::{ServerConn, ShardError};
 use std::fmt::{Display, Formatter};
 
@@ -124,7 +125,8 @@ impl LockBypass {
         format!(
             "BEGIN DECLARE granter BIGINT UNSIGNED DEFAULT COALESCE(IS_USED_LOCK({}), \
              IF({waited_ms} >= {CHECK_MS_MAX}, IS_USED_LOCK({}), NULL)); \
-             DECLARE EXIT HANDLER FOR 1094 BEGIN END; IF granter THEN KILL CONNECTION granter; END IF; END; ",
+             DECLARE EXIT HANDLER FOR {ER_NO_SUCH_THREAD} BEGIN END; \
+             IF granter THEN KILL CONNECTION granter; END IF; END; ",
             self.computed_lock(bucket, kind),
             self.checking_lock()
         )

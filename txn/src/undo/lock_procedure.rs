@@ -10,6 +10,7 @@ use super::lock_bypass::{LockBypass, LockKind};
 use super::lock_records::{COMMITTED, UNDONE, signal_name};
 use super::name::{self, DEFINER, GID, LOCK_TABLE, NEW_PARENT, SCHEMA};
 use super::queries::texts;
+use errors::number::{ER_DUP_ENTRY, ER_TOO_LONG_IDENT, ER_UNKNOWN_SYSTEM_VARIABLE};
 use errors::{ClientError, TransactionError};
 use shard::{ServerConn, ShardError};
 use sql::literal::quote_string;
@@ -28,8 +29,6 @@ pub(super) const FOREIGN_KEY_RANGE: &str = "ff";
 const PROCEDURE: &str = "lock_rows";
 /// A length that is too long for a lock name.
 const NO_NAME_CHARS: u32 = 1_000;
-/// ER_TOO_LONG_IDENT, the error for such a name.
-const NAME_TOO_LONG: u16 = 1059;
 
 /// What a call of the procedure does.
 #[derive(Clone, Copy)]
@@ -54,11 +53,12 @@ async fn missing_procedure(
     conn: &mut ServerConn,
     bypass: &LockBypass,
 ) -> Result<Option<String>, ShardError> {
-    const UNKNOWN_VARIABLE: u16 = 1193;
     // Lock records can change after a writer's snapshot although its row has not, and that must not raise
     // error 1020.
     let unisolated = match conn.run("DO @@innodb_snapshot_isolation").await {
-        Err(ShardError::Server { err, .. }) if err.code == UNKNOWN_VARIABLE => String::new(),
+        Err(ShardError::Server { err, .. }) if err.code == ER_UNKNOWN_SYSTEM_VARIABLE => {
+            String::new()
+        }
         Err(error) => return Err(error),
         Ok(_) => format!(
             "WHEN @@innodb_snapshot_isolation THEN SET STATEMENT innodb_snapshot_isolation = OFF, \
@@ -98,7 +98,7 @@ fn lock_rows(bypass: &LockBypass) -> String {
     let written = LockKind::Written as u8;
     // The server resets `unique_checks` when the trigger ends; see `bulk_insert`.
     format!(
-        "DECLARE CONTINUE HANDLER FOR 1062 BEGIN \
+        "DECLARE CONTINUE HANDLER FOR {ER_DUP_ENTRY} BEGIN \
          DECLARE holder BINARY(16) DEFAULT (SELECT gid FROM {LOCK_TABLE} WHERE mark = {this} FOR UPDATE); \
          {wait}UPDATE {LOCK_TABLE} SET gid = {GID}, kinds = kinds | {kind} WHERE mark = {this}; END; \
          IF {MAY_BULK} THEN SET unique_checks = 1; END IF; \
@@ -212,7 +212,7 @@ fn wait_while(condition: &str, abort_if: &str, step: &str) -> String {
 /// Returns true for the error of a statement that the global row lock check has killed. The message arrives
 /// truncated inside an ER_TOO_LONG_IDENT error, in whatever language the server uses.
 pub fn is_killed_by_lock_check(code: u16, message: &str) -> bool {
-    code == NAME_TOO_LONG && {
+    code == ER_TOO_LONG_IDENT && {
         let expected = ClientError::from(TransactionError::RowInDoubt).to_string();
         let start = expected.split(';').next();
         start.is_some_and(|start| message.contains(start))

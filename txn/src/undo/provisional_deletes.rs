@@ -3,12 +3,9 @@
 
 use super::lock_records::{COMMITTED, signal_name};
 use super::name::{PROVISIONAL, undo_table};
-use super::queries::NO_SUCH_TABLE;
 use catalog::TableName;
+use errors::number::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE};
 use shard::{ServerConn, ShardError};
-
-/// ER_BAD_FIELD_ERROR: the undo table is left over from an older definition, and no longer written.
-const NO_SUCH_COLUMN: u16 = 1054;
 
 /// Whether a shard has rows that satisfy a condition, at one instant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +48,8 @@ pub async fn row_presence(
             _ => RowPresence::InDoubt,
         }),
         Err(ShardError::Server { err, .. })
-            if [NO_SUCH_TABLE, NO_SUCH_COLUMN].contains(&err.code) =>
+            // The undo table is left over from an older definition, and no longer written.
+            if [ER_NO_SUCH_TABLE, ER_BAD_FIELD_ERROR].contains(&err.code) =>
         {
             Ok(RowPresence::Absent)
         }

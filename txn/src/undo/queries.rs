@@ -1,10 +1,9 @@
 //! Queries for the undo tables of a shard.
 
 use super::name::SCHEMA;
+use errors::number::ER_NO_SUCH_TABLE;
 use shard::{ServerConn, ShardError};
 
-/// ER_NO_SUCH_TABLE.
-pub(super) const NO_SUCH_TABLE: u16 = 1146;
 /// Maximum number of undo tables probed by one statement.
 const TABLES_PER_QUERY: usize = 50;
 
@@ -22,7 +21,7 @@ pub(super) async fn values_if_exists(
     sql: &str,
 ) -> Result<Vec<String>, ShardError> {
     match texts(conn, sql).await {
-        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(Vec::new()),
+        Err(ShardError::Server { err, .. }) if err.code == ER_NO_SUCH_TABLE => Ok(Vec::new()),
         rows => Ok(rows?.concat()),
     }
 }
@@ -30,7 +29,7 @@ pub(super) async fn values_if_exists(
 /// Runs a DELETE and returns its row count, which is 0 if the table does not exist.
 pub(super) async fn delete_if_exists(conn: &mut ServerConn, sql: &str) -> Result<u64, ShardError> {
     match conn.run(sql).await {
-        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(0),
+        Err(ShardError::Server { err, .. }) if err.code == ER_NO_SUCH_TABLE => Ok(0),
         result => Ok(result?.ok.as_ref().map_or(0, |ok| ok.affected_rows)),
     }
 }

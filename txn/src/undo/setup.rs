@@ -11,12 +11,23 @@ use super::setup_lock::{Patience, locked};
 use super::triggers::UndoTrigger;
 use super::{NotUndoable, UndoTable, lock_procedure, retention, table_metadata};
 use catalog::TableName;
+use errors::number::{
+    ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE, ER_NONEXISTING_GRANT,
+    ER_NONEXISTING_TABLE_GRANT, ER_PASSWORD_NO_MATCH, ER_REVOKE_GRANTS, ER_USER_DOES_NOT_EXIST,
+};
 use schema::trigger_guard;
 use shard::{ServerConn, ShardError};
 use std::time::Duration;
 
 /// Errors of REVOKE when there is nothing to revoke: no such account, privilege or table.
-const NO_GRANT: [u16; 6] = [1133, 1141, 1146, 1147, 1269, 3162];
+const NO_GRANT: [u16; 6] = [
+    ER_PASSWORD_NO_MATCH,
+    ER_NONEXISTING_GRANT,
+    ER_NO_SUCH_TABLE,
+    ER_NONEXISTING_TABLE_GRANT,
+    ER_REVOKE_GRANTS,
+    ER_USER_DOES_NOT_EXIST,
+];
 
 /// A predicate that is true if a related table may get triggers: the table is known, and no schema change is
 /// pending.
@@ -362,7 +373,9 @@ fn outcome(done: Result<Option<UndoSetup>, ShardError>) -> Result<UndoSetup, Sha
         Ok(None) => Ok(UndoSetup::Busy(
             "another proxy is creating or dropping undo triggers".into(),
         )),
-        Err(ShardError::Server { err, .. }) if [1205, 1213].contains(&err.code) => {
+        Err(ShardError::Server { err, .. })
+            if [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK].contains(&err.code) =>
+        {
             Ok(UndoSetup::Busy(err.message))
         }
         Err(ShardError::Server { err, .. }) => Ok(UndoSetup::Refused(err.message)),

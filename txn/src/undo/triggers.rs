@@ -7,11 +7,27 @@ use super::lock_bypass::LockBypass;
 use super::name::{self, DEFINER, GID, RELATIVE, SYSTEM_COLUMNS, UNDOING};
 use super::table::UndoTable;
 use catalog::TableName;
+use errors::number::{
+    ER_BAD_FIELD_ERROR, ER_CANT_AGGREGATE_2COLLATIONS, ER_COLUMNACCESS_DENIED_ERROR,
+    ER_KEY_DOES_NOT_EXITS, ER_NO_SUCH_TABLE, ER_TABLEACCESS_DENIED_ERROR,
+    ER_WRONG_VALUE_COUNT_ON_ROW,
+};
 use sql::ident::{quote_name, quote_qualified};
 
 /// Errors for a missing column, collation, privilege, index or table: a table has changed since the trigger
 /// was created. The next participant transaction repairs the trigger.
-pub(super) const OUTDATED: &str = "1054, 1136, 1142, 1143, 1146, 1176, 1267";
+pub(super) fn outdated_errors() -> String {
+    let numbers = [
+        ER_BAD_FIELD_ERROR,
+        ER_WRONG_VALUE_COUNT_ON_ROW,
+        ER_TABLEACCESS_DENIED_ERROR,
+        ER_COLUMNACCESS_DENIED_ERROR,
+        ER_NO_SUCH_TABLE,
+        ER_KEY_DOES_NOT_EXITS,
+        ER_CANT_AGGREGATE_2COLLATIONS,
+    ];
+    numbers.map(|number| number.to_string()).join(", ")
+}
 
 /// A trigger that a table's undo log needs.
 #[derive(Debug)]
@@ -86,7 +102,10 @@ impl UndoTable {
             on: on.clone(),
             name: name::trigger(&self.table, &format!("link_{place:016x}")),
             when: when.to_uppercase(),
-            body: format!("DECLARE EXIT HANDLER FOR {OUTDATED} BEGIN END; {body}"),
+            body: format!(
+                "DECLARE EXIT HANDLER FOR {} BEGIN END; {body}",
+                outdated_errors()
+            ),
         }
     }
 

@@ -4,6 +4,7 @@ use super::target::VerifyError;
 use crate::Cluster;
 use crate::connection::connect;
 use catalog::{ChangeResult, Command, GrantLevel, Grants, UserName, Verifiers};
+use errors::number::{ER_CANNOT_USER, ER_NO_SUCH_TABLE, ER_PASSWORD_NO_MATCH};
 use meta_client::MetaError;
 use rebalance::matches_grant_pattern;
 use router::plan::accounts::{AccountPlan, AccountSession, account_name};
@@ -50,7 +51,11 @@ async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
             "1" => format!("CREATE ROLE {quoted}"),
             _ => match rows(&mut conn, &format!("SHOW CREATE USER {quoted}")).await {
                 // The server ignores this account, as it does a host name under skip_name_resolve.
-                Err(ShardError::Server { err, .. }) if [1133, 1396].contains(&err.code) => continue,
+                Err(ShardError::Server { err, .. })
+                    if [ER_PASSWORD_NO_MATCH, ER_CANNOT_USER].contains(&err.code) =>
+                {
+                    continue;
+                }
                 shown => shown?.concat().concat(),
             },
         };
@@ -295,7 +300,7 @@ fn add_to_plan(
         for statement in &import.grants {
             // In a dry run, the tables are not in the catalog yet.
             let error = plan.add(session, statement).err();
-            if let Some(error) = error.filter(|e| !dry_run || e.code().number != 1146) {
+            if let Some(error) = error.filter(|e| !dry_run || e.code().number != ER_NO_SUCH_TABLE) {
                 notes.push(format!("{name}: skipped a grant or default role: {error}"));
             }
         }

@@ -2,6 +2,10 @@
 
 use crate::connection::PROBE_TIMEOUT;
 use catalog::Instance;
+use errors::number::{
+    ER_BAD_DB_ERROR, ER_DBACCESS_DENIED_ERROR, ER_NO_SUCH_TABLE, ER_SPECIFIC_ACCESS_DENIED_ERROR,
+    ER_TABLEACCESS_DENIED_ERROR,
+};
 use futures_util::future::join_all;
 use ha::InstanceLogin;
 use ha::server::{InstanceConn, InstanceError, NamedValues};
@@ -9,7 +13,13 @@ use shard::{GtidSet, ServerDefaults};
 use std::collections::BTreeMap;
 
 /// Unknown database, unknown table, and three kinds of missing privilege, which the checks report.
-const ABSENT_OR_DENIED: [u16; 5] = [1049, 1146, 1044, 1142, 1227];
+const ABSENT_OR_DENIED: [u16; 5] = [
+    ER_BAD_DB_ERROR,
+    ER_NO_SUCH_TABLE,
+    ER_DBACCESS_DENIED_ERROR,
+    ER_TABLEACCESS_DENIED_ERROR,
+    ER_SPECIFIC_ACCESS_DENIED_ERROR,
+];
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%enabled' \
     OR Variable_name LIKE 'replicate\\_%' OR Variable_name IN ('version', 'server_id', 'server_uuid', \

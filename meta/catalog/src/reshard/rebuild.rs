@@ -3,6 +3,7 @@
 use super::{Goal, NewReshard, ReshardPhase, TableMove};
 use crate::definition::TableDefinition;
 use crate::model::{Catalog, Table, TableName};
+use errors::number::ER_DUP_ENTRY;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -51,9 +52,6 @@ pub struct JobFailure {
     /// The message.
     pub message: String,
 }
-
-/// ER_DUP_ENTRY and its SQLSTATE.
-const DUPLICATE_ENTRY: (u16, &str) = (1062, "23000");
 
 impl TableMove {
     /// Returns the conversion of a table that gets a new definition.
@@ -108,8 +106,8 @@ impl Catalog {
                 let job = Arc::make_mut(job);
                 job.spec.goal = Goal::RolledBack;
                 job.failure = Some(JobFailure {
-                    code: DUPLICATE_ENTRY.0,
-                    sqlstate: DUPLICATE_ENTRY.1.to_string(),
+                    code: ER_DUP_ENTRY,
+                    sqlstate: "23000".to_string(),
                     message: why.to_string(),
                 });
             }

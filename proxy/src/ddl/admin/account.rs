@@ -43,7 +43,7 @@ pub(crate) async fn run(
     for warning in &plan.warnings {
         executor
             .notes
-            .warn(&warning.code().number.to_string(), warning.to_string());
+            .warn(warning.code().number, warning.to_string());
     }
     executor.change_accounts(plan.changes).await?;
     let DdlExecutor { ok, notes, .. } = executor;

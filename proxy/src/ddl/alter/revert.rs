@@ -150,7 +150,8 @@ impl DdlExecutor<'_> {
             .iter()
             .all(|v| settings.get(v) != Some("0"));
         let mut codes = self.notes.conditions.iter().map(|(_, code, _)| &**code);
-        let truncated = codes.any(|code| DATA_WARNING_CODES.contains(&code));
+        let truncated =
+            codes.any(|code| DATA_WARNING_CODES.contains(&code.parse::<u16>().unwrap_or(0)));
         job.failures.iter().all(is_caused_by_data)
             && job.shards.iter().all(has_responded)
             && sees_warnings

@@ -8,12 +8,20 @@ use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::DdlPhase;
 use catalog::{JobKind, ShardId, Table, TableName};
+use errors::number::{
+    ER_PARSE_ERROR, ER_UNKNOWN_CHARACTER_SET, ER_UNKNOWN_COLLATION, ER_UNKNOWN_DATA_TYPE,
+};
 use schema::global_index::alter::{Alteration, added_keys, unenforceable_keys};
 use sql::cursor::Cursor;
 use sql::ddl::AlterAction;
 
 /// Codes for a syntax error and an unknown character set, collation or type.
-const MALFORMED_CODES: [u16; 4] = [1064, 1115, 1273, 4161];
+const MALFORMED_CODES: [u16; 4] = [
+    ER_PARSE_ERROR,
+    ER_UNKNOWN_CHARACTER_SET,
+    ER_UNKNOWN_COLLATION,
+    ER_UNKNOWN_DATA_TYPE,
+];
 
 impl DdlExecutor<'_> {
     pub(super) fn alteration<'a>(

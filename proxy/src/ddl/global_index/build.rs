@@ -10,6 +10,7 @@ use crate::session::ExecError;
 use catalog::global_index::IndexState;
 use catalog::job::{DdlPhase, Effect};
 use catalog::{Command, Job, JobKind, JobState, JobTransition, ShardId, Table, TableName};
+use errors::number::{ER_DROP_INDEX_FK, ER_ERROR_ON_RENAME, ER_WRONG_AUTO_KEY};
 use errors::{Cause, DdlError, ErrorClass, RuleObstacle, WriteError};
 use rebalance::global_index::{IndexError, backfill};
 use router::plan::ddl::text::alter_table;
@@ -18,7 +19,7 @@ use shard::ShardError;
 use std::sync::Arc;
 
 /// Codes with which a server refuses to drop an index that a foreign key or AUTO_INCREMENT column needs.
-const INDEX_NEEDED_CODES: [u16; 3] = [1025, 1075, 1553];
+const INDEX_NEEDED_CODES: [u16; 3] = [ER_ERROR_ON_RENAME, ER_WRONG_AUTO_KEY, ER_DROP_INDEX_FK];
 
 /// Unique keys that cannot be enforced across shards.
 pub(crate) struct KeyFailure {

@@ -12,6 +12,11 @@ use catalog::Placement;
 use catalog::job::Effect;
 use catalog::{Capability, Catalog, Command, JobKind, ShardId, ShardProgress, TableName};
 use errors::DdlError;
+use errors::number::{
+    ER_BAD_NULL_ERROR, ER_DATA_TOO_LONG, ER_NO_PARTITION_FOR_GIVEN_VALUE, ER_TOO_BIG_SCALE,
+    ER_TRUNCATED_WRONG_VALUE, ER_TRUNCATED_WRONG_VALUE_FOR_FIELD, ER_WARN_DATA_OUT_OF_RANGE,
+    ER_WRONG_VALUE_FOR_TYPE, WARN_DATA_TRUNCATED,
+};
 use futures_util::future::join_all;
 use meta_client::Precondition;
 use router::parse::tokens::is_word;
@@ -24,8 +29,16 @@ use wire::reply::OkPacket;
 const NAMED_MAX: usize = 8;
 
 /// Codes of warnings about a value that was truncated, converted or out of range.
-pub(crate) const DATA_WARNING_CODES: [&str; 9] = [
-    "1048", "1264", "1265", "1292", "1366", "1406", "1411", "1425", "1526",
+pub(crate) const DATA_WARNING_CODES: [u16; 9] = [
+    ER_BAD_NULL_ERROR,
+    ER_WARN_DATA_OUT_OF_RANGE,
+    WARN_DATA_TRUNCATED,
+    ER_TRUNCATED_WRONG_VALUE,
+    ER_TRUNCATED_WRONG_VALUE_FOR_FIELD,
+    ER_DATA_TOO_LONG,
+    ER_WRONG_VALUE_FOR_TYPE,
+    ER_TOO_BIG_SCALE,
+    ER_NO_PARTITION_FOR_GIVEN_VALUE,
 ];
 
 /// Replaces the warning count in an info string such as `Records: 2  Duplicates: 0  Warnings: 1`.
@@ -310,9 +323,9 @@ impl DdlExecutor<'_> {
         let mut warnings = std::mem::take(warnings);
         if begun {
             // Keep warnings about the table from the first shard, and warnings about rows from all.
-            warnings
-                .conditions
-                .retain(|(_, code, _)| DATA_WARNING_CODES.contains(&&**code));
+            warnings.conditions.retain(|(_, code, _)| {
+                DATA_WARNING_CODES.contains(&code.parse::<u16>().unwrap_or(0))
+            });
         }
         let row_warnings = warnings.conditions.len();
         if !["DROP", "RENAME"].iter().any(|w| sql.starts_with(w)) {

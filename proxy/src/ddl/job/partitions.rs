@@ -11,6 +11,7 @@ use catalog::definition::RowAccess;
 use catalog::partition_job::{PartitionChange, PartitionCommand, PartitionStage};
 use catalog::{Command, JobId, JobKind, JobOrigin, JobState, NewJob, NewJobKind};
 use catalog::{ShardId, ShardProgress, Table, TableName};
+use errors::number::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED};
 use errors::{DdlError, ErrorClass, PartitionError};
 use schema::partition::plan::{PartitionPlan, affected_rows, child_tables};
 use schema::partition::rows::{self, ChunkedDelete};
@@ -23,7 +24,7 @@ use tokio::time::Instant;
 use txn::undo::provisional_deletes::{RowPresence, row_presence};
 
 /// The errors of a statement that has waited for a row lock or a global row lock.
-const LOCK_CODES: [u16; 3] = [1205, 1213, 1317];
+const LOCK_CODES: [u16; 3] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_QUERY_INTERRUPTED];
 /// The pause before a statement is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// How often a partition is emptied while triggers keep adding rows. Later rows count as written afterwards.

@@ -7,6 +7,12 @@ use super::ownership::CancelWatch;
 use crate::ddl::lock::ddl_lock::DdlLock;
 use catalog::{Command, JobId, ShardId, ShardProgress, TableName};
 use errors::AvailabilityError;
+use errors::number::{
+    ER_BAD_TABLE_ERROR, ER_CANT_DROP_FIELD_OR_KEY, ER_CONNECTION_KILLED, ER_DB_CREATE_EXISTS,
+    ER_DB_DROP_EXISTS, ER_DUP_FIELDNAME, ER_DUP_KEYNAME, ER_FILE_NOT_FOUND, ER_FK_DUP_NAME,
+    ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT,
+    ER_SERVER_SHUTDOWN, ER_TABLE_EXISTS_ERROR, ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST,
+};
 use shard::ShardError;
 use shard::commands::ddl_validation::is_data_error;
 use std::collections::BTreeMap;
@@ -14,11 +20,19 @@ use wire::reply::ErrPacket;
 
 /// Error codes that, when a job is resumed, mean that the statement was already applied.
 const ALREADY_APPLIED_CODES: [u16; 12] = [
-    1007, 1008, 1050, 1051, 1060, 1061, 1091, 1146, 1017, 1359, 1360, 1826,
+    ER_DB_CREATE_EXISTS,
+    ER_DB_DROP_EXISTS,
+    ER_TABLE_EXISTS_ERROR,
+    ER_BAD_TABLE_ERROR,
+    ER_DUP_FIELDNAME,
+    ER_DUP_KEYNAME,
+    ER_CANT_DROP_FIELD_OR_KEY,
+    ER_NO_SUCH_TABLE,
+    ER_FILE_NOT_FOUND,
+    ER_TRG_ALREADY_EXISTS,
+    ER_TRG_DOES_NOT_EXIST,
+    ER_FK_DUP_NAME,
 ];
-
-/// The code of a timeout while waiting for a metadata lock or a row lock.
-pub(crate) const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 /// A DDL job that this session has started or resumed.
 pub(crate) struct ActiveJob {
@@ -122,7 +136,14 @@ impl ActiveJob {
 /// Returns true for a server error that a later attempt may avoid: a lock wait timeout, a deadlock, a
 /// shutdown, a killed connection or a read-only server.
 pub(crate) fn is_transient(err: &ErrPacket) -> bool {
-    [1205, 1213, 1053, 1927, 1290].contains(&err.code)
+    [
+        ER_LOCK_WAIT_TIMEOUT,
+        ER_LOCK_DEADLOCK,
+        ER_SERVER_SHUTDOWN,
+        ER_CONNECTION_KILLED,
+        ER_OPTION_PREVENTS_STATEMENT,
+    ]
+    .contains(&err.code)
 }
 
 /// Returns true if a shard has rejected a statement for good.

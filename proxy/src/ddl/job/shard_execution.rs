@@ -1,6 +1,5 @@
 //! Executes a DDL statement on one shard: chooses the account and the connection.
 
-use super::progress::ER_LOCK_WAIT_TIMEOUT;
 use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::registry::Kill;
@@ -9,6 +8,7 @@ use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{Diagnostics, with_warnings};
 use catalog::ShardId;
 use errors::AvailabilityError;
+use errors::number::{ER_BAD_DB_ERROR, ER_LOCK_WAIT_TIMEOUT};
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ObjectName;
 use std::rc::Rc;
@@ -72,7 +72,7 @@ impl DdlExecutor<'_> {
         let database = self.client.database.on_servers();
         match conn.use_session(&self.client.settings.all, database).await {
             // The current database is the one being created: run without it.
-            Err(ShardError::Server { err, .. }) if err.code == 1049 => Ok(()),
+            Err(ShardError::Server { err, .. }) if err.code == ER_BAD_DB_ERROR => Ok(()),
             done => done,
         }
     }

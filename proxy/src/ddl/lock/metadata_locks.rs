@@ -1,7 +1,7 @@
 //! Locks tables on all shards before DROP, TRUNCATE or RENAME starts on any of them. Otherwise a transaction
 //! that uses the tables could see one shard changed and another unchanged.
 
-use crate::ddl::job::progress::{ActiveJob, ER_LOCK_WAIT_TIMEOUT};
+use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::{CancelOn, ShardResponse};
 use crate::ddl::{DdlExecutor, LockedTables};
 use crate::session::cancellation::StatementCanceller;
@@ -9,6 +9,10 @@ use crate::session::{ExecError, err_packet};
 use catalog::job::Effect;
 use catalog::{ShardId, TableName};
 use errors::DdlError;
+use errors::number::{
+    ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT,
+    ER_STATEMENT_TIMEOUT,
+};
 use futures_util::future::{join_all, try_join_all};
 use router::plan::ddl::steps::JobStep;
 use shard::{ServerConn, ShardError};
@@ -18,7 +22,13 @@ use supervisor::Backoff;
 
 /// Error codes of a lock wait that timed out or was interrupted. After any other error the DDL proceeds
 /// without the lock: the user may lack the privilege, or the table is missing or corrupt on that shard.
-const WAIT_ABORTED_CODES: [u16; 5] = [1205, 1213, 1317, 1969, 3024];
+const WAIT_ABORTED_CODES: [u16; 5] = [
+    ER_LOCK_WAIT_TIMEOUT,
+    ER_LOCK_DEADLOCK,
+    ER_QUERY_INTERRUPTED,
+    ER_STATEMENT_TIMEOUT,
+    ER_QUERY_TIMEOUT,
+];
 /// The timeout of the first locking attempt. Attempts are short because shards that are already locked block
 /// other sessions, and a transaction that uses the table on one shard may be waiting on another.
 const FIRST_WAIT: Duration = Duration::from_millis(100);

@@ -11,6 +11,10 @@ use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::ShardId;
 use errors::AvailabilityError;
+use errors::number::{
+    ER_COLUMNACCESS_DENIED_ERROR, ER_DBACCESS_DENIED_ERROR, ER_PROCACCESS_DENIED_ERROR,
+    ER_TABLEACCESS_DENIED_ERROR, ER_VIEW_INVALID,
+};
 use router::parse::tokens::is_word;
 use router::plan::ddl::text::SchemaObject;
 use shard::account::{Definer, ManagementConn};
@@ -20,7 +24,13 @@ use sql::splice::Splices;
 use sql::{Op, TokenKind};
 
 /// Server error codes for a missing privilege.
-const ACCESS_DENIED_CODES: [u16; 5] = [1044, 1142, 1143, 1356, 1370];
+const ACCESS_DENIED_CODES: [u16; 5] = [
+    ER_DBACCESS_DENIED_ERROR,
+    ER_TABLEACCESS_DENIED_ERROR,
+    ER_COLUMNACCESS_DENIED_ERROR,
+    ER_VIEW_INVALID,
+    ER_PROCACCESS_DENIED_ERROR,
+];
 /// The kinds of objects that have a definer.
 const KINDS_WITH_DEFINER: [&str; 7] = [
     "VIEW",

@@ -12,6 +12,7 @@ use crate::session::outcome::Conditions;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
+use errors::number::{ER_SP_ALREADY_EXISTS, ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST};
 use errors::{ClientError, DdlError};
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::check_routine;
@@ -152,7 +153,9 @@ impl DdlExecutor<'_> {
             match result {
                 Ok(()) => {}
                 // An earlier attempt has created or dropped the trigger.
-                Err(Some(err)) if job.resumed && matches!(err.code, 1359 | 1360) => {}
+                Err(Some(err))
+                    if job.resumed
+                        && matches!(err.code, ER_TRG_ALREADY_EXISTS | ER_TRG_DOES_NOT_EXIST) => {}
                 // This says nothing about the earlier attempt.
                 Err(err) if keeps_job && err.is_none_or(is_transient) => return Ok(()),
                 Err(_) => return self.abandon_job(&job).await,
@@ -187,5 +190,5 @@ fn existed(warnings: &Diagnostics) -> bool {
     warnings
         .conditions
         .iter()
-        .any(|(_, code, _)| code == "1304")
+        .any(|(_, code, _)| code.parse::<u16>() == Ok(ER_SP_ALREADY_EXISTS))
 }

@@ -7,15 +7,13 @@ use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::routine::RoutineKind;
 use catalog::{Capability, ShardId};
+use errors::number::ER_SP_DOES_NOT_EXIST;
 use futures_util::future::join_all;
 use router::analyze::routine::kind_of;
 use router::parse::tokens::is_word;
 use router::plan::ddl::text::SchemaObject;
 use shard::ShardError;
 use sql::ObjectName;
-
-/// ER_SP_DOES_NOT_EXIST: the routine exists on one shard only.
-const ER_SP_DOES_NOT_EXIST: u16 = 1305;
 
 /// The operation that a statement performs on a routine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,6 +121,7 @@ impl DdlExecutor<'_> {
         }
         match self.run_routine_sql(shard, sql).await {
             Err(ShardError::Server { err, .. })
+                // The routine exists on one shard only.
                 if verb == RoutineOperation::AlterOrDrop && err.code == ER_SP_DOES_NOT_EXIST =>
             {
                 Ok(())

@@ -13,6 +13,11 @@ use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use catalog::{Capability, ShardId, TableName};
 use errors::DdlError;
+use errors::number::{
+    ER_CANNOT_USE_ENCRYPTION_CLAUSE, ER_CANT_CREATE_TABLE, ER_ILLEGAL_HA,
+    ER_ILLEGAL_HA_CREATE_OPTION, ER_INNODB_NO_FT_TEMP_TABLE,
+    ER_UNSUPPORT_COMPRESSED_TEMPORARY_TABLE, ER_UNSUPPORTED_COMPRESSED_TABLE,
+};
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::parse::tokens::is_word;
 use router::plan::ddl::text::NewTable;
@@ -26,7 +31,15 @@ use std::borrow::Cow;
 use wire::reply::OkPacket;
 
 /// Server error codes for a temporary table that uses one of [`PERMANENT_ONLY_OPTIONS`].
-const TEMPORARY_TABLE_ERRORS: [u16; 7] = [1005, 1031, 1478, 1796, 3500, 3833, 4047];
+const TEMPORARY_TABLE_ERRORS: [u16; 7] = [
+    ER_CANT_CREATE_TABLE,
+    ER_ILLEGAL_HA,
+    ER_ILLEGAL_HA_CREATE_OPTION,
+    ER_INNODB_NO_FT_TEMP_TABLE,
+    ER_UNSUPPORT_COMPRESSED_TEMPORARY_TABLE,
+    ER_CANNOT_USE_ENCRYPTION_CLAUSE,
+    ER_UNSUPPORTED_COMPRESSED_TABLE,
+];
 
 /// Keywords of the options that only permanent tables support.
 const PERMANENT_ONLY_OPTIONS: [&str; 9] = [

@@ -18,6 +18,7 @@ use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, diagnostics};
 use crate::worker::lock_waits;
 use catalog::ShardId;
+use errors::number::ER_ERROR_DURING_COMMIT;
 use errors::{AvailabilityError, WriteError};
 use router::parse::statement_flags::StoredCalls;
 use router::plan::Pin;
@@ -32,9 +33,6 @@ use wire::column::ResultColumn;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
 use wire::resultset::ResultSet;
-
-/// `ER_ERROR_DURING_COMMIT`, which statements other than COMMIT can return too.
-const DURING_COMMIT: u16 = 1180;
 
 /// Runs the statement, with session values substituted if needed. `pin` is the reason, if any, to keep the
 /// connection with the session.
@@ -633,7 +631,8 @@ async fn after_error(session: &mut Session, shard: ShardId, code: u16, flags: St
     if let Some(branch) = session.branches.get(shard) {
         branch.pins.user_variables |= flags.writes_user_variables;
     }
-    if code == DURING_COMMIT && session.branches.in_transaction() {
+    // Statements other than COMMIT can return this error too.
+    if code == ER_ERROR_DURING_COMMIT && session.branches.in_transaction() {
         // The storage engine has aborted the transaction, whatever the server reports.
         session.branches.rollback_all().await;
     }

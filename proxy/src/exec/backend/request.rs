@@ -1,9 +1,10 @@
 //! Requests to a shard: a text query, or a prepared statement with its parameters.
 
 use crate::session::ExecError;
-use crate::session::branches::{Branches, DEADLOCK};
+use crate::session::branches::Branches;
 use crate::session::long_data::LongData;
 use catalog::ShardId;
+use errors::number::ER_LOCK_DEADLOCK;
 use futures_util::future::join_all;
 use shard::prepared::ONCE;
 use shard::{ServerConn, ShardError};
@@ -117,7 +118,7 @@ pub(crate) async fn prepare_each(
     for result in results {
         match result {
             // Another error must not hide that the transaction was rolled back.
-            Ok(Err(err)) if err.code == DEADLOCK => {
+            Ok(Err(err)) if err.code == ER_LOCK_DEADLOCK => {
                 branches.rollback_all().await;
                 return Err(ExecError::Server(err));
             }

@@ -5,13 +5,9 @@ use crate::exec::Run;
 use crate::session::{ExecError, ExecResult, Session, shard_error};
 use catalog::TableName;
 use errors::ReadError;
+use errors::number::{ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST};
 use sql::ident::quote_qualified;
 use wire::reply::ErrPacket;
-
-/// ER_SP_DOES_NOT_EXIST.
-const NO_ROUTINE: u16 = 1305;
-/// `ER_NO_SUCH_TABLE`, which is also returned for a missing sequence.
-const NO_TABLE: u16 = 1146;
 
 /// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
 pub(crate) async fn clarify_error(
@@ -48,18 +44,19 @@ pub(crate) async fn clarify_error(
 
 /// Returns the table that an error reports as missing.
 pub(super) fn missing_table(err: &ErrPacket) -> Option<TableName> {
-    let (name, _) = missing_object(err).filter(|_| err.code == NO_TABLE)?;
+    // `ER_NO_SUCH_TABLE` is also returned for a missing sequence.
+    let (name, _) = missing_object(err).filter(|_| err.code == ER_NO_SUCH_TABLE)?;
     Some(name)
 }
 
 /// Extracts the name and kind of the missing object from a server error.
 fn missing_object(err: &ErrPacket) -> Option<(TableName, &'static str)> {
     let (kind, prefix, suffix) = match err.code {
-        NO_ROUTINE if err.message.starts_with("PROCEDURE") => {
+        ER_SP_DOES_NOT_EXIST if err.message.starts_with("PROCEDURE") => {
             ("procedure", "PROCEDURE ", " does not exist")
         }
-        NO_ROUTINE => ("function", "FUNCTION ", " does not exist"),
-        NO_TABLE => ("sequence", "Table '", "' doesn't exist"),
+        ER_SP_DOES_NOT_EXIST => ("function", "FUNCTION ", " does not exist"),
+        ER_NO_SUCH_TABLE => ("sequence", "Table '", "' doesn't exist"),
         _ => return None,
     };
     let name = err.message.strip_prefix(prefix)?.strip_suffix(suffix)?;

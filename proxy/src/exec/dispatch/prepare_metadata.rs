@@ -10,13 +10,11 @@ use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::ReadError;
+use errors::number::ER_NO_SUCH_TABLE;
 use router::parse::tokens::is_word;
 use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use wire::command::prepare::Prepared;
-
-/// ER_NO_SUCH_TABLE.
-const NO_SUCH_TABLE: u16 = 1146;
 
 /// Returns the statement's parameter and column metadata, or `None` if the proxy runs it itself.
 pub(crate) async fn describe(
@@ -53,7 +51,7 @@ async fn describe_text(
     let replaced = replaced.then(|| session_functions::replace(session, text, &lexed.tokens));
     let text = replaced.as_deref().unwrap_or(text);
     match prepare_on(session, shard, text, plan, is_one_off).await {
-        Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => {
+        Err(ExecError::Server(err)) if err.code == ER_NO_SUCH_TABLE => {
             if let Some(table) = missed_table(&err, run)
                 && Box::pin(table_exists(session, &table, run)).await?
             {
@@ -62,7 +60,9 @@ async fn describe_text(
                 };
                 let owner = owning_shard(session).unwrap_or(shard);
                 return match Box::pin(prepare_on(session, owner, text, plan, true)).await {
-                    Err(ExecError::Server(err)) if err.code == NO_SUCH_TABLE => Err(refusal.into()),
+                    Err(ExecError::Server(err)) if err.code == ER_NO_SUCH_TABLE => {
+                        Err(refusal.into())
+                    }
                     prepared => prepared.map(Some),
                 };
             }

@@ -12,6 +12,7 @@ use crate::session::branch::Branch;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ReadError;
+use errors::number::ER_NO_SUCH_TABLE;
 use router::Plan;
 use router::parse::statement_flags::StoredCalls;
 use router::plan::select::strategy::{Strategies, Strategy};
@@ -20,9 +21,6 @@ use shard::{ServerConn, ShardError};
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::reply::ErrPacket;
-
-/// ER_NO_SUCH_TABLE.
-const NO_SUCH_TABLE: u16 = 1146;
 
 /// The plan of one execution, and the private catalog for which it was made. It is not admitted again, so
 /// the statement's write set never has a temporary table.
@@ -133,7 +131,7 @@ pub(super) async fn table_exists(
     acquiring.await?;
     match leased::run_command(session, owner, exists).await {
         Ok(exists) => Ok(exists),
-        Err(ShardError::Server { err, .. }) if err.code == NO_SUCH_TABLE => Ok(false),
+        Err(ShardError::Server { err, .. }) if err.code == ER_NO_SUCH_TABLE => Ok(false),
         Err(error) => Err(session.branches.abort_unless_server(error).await),
     }
 }

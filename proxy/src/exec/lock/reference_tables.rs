@@ -9,11 +9,11 @@ use crate::exec::backend::leased;
 use crate::exec::backend::relay::RelayOptions;
 use crate::exec::read::scatter;
 use crate::exec::sink::DiscardSink;
-use crate::session::branches::DEADLOCK;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::TransactionError;
+use errors::number::ER_LOCK_DEADLOCK;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 pub(crate) async fn run(session: &mut Session, shards: &[ShardId], run: Run<'_>) -> ExecResult {
@@ -39,7 +39,7 @@ async fn lock(session: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result
         let end = leased::relay_on(session, shard, options).await?;
         match end.err {
             // Another error must not hide that the transaction was rolled back.
-            Some(err) if failed.is_none() || err.code == DEADLOCK => failed = Some(err),
+            Some(err) if failed.is_none() || err.code == ER_LOCK_DEADLOCK => failed = Some(err),
             Some(_) => {}
             None => session.branches.held(shard)?.open = end.status & SERVER_STATUS_IN_TRANS != 0,
         }

@@ -22,6 +22,7 @@ use crate::exec::sink::{Row, RowSink};
 use crate::session::client_io::ClientIo;
 use crate::session::diagnostics::Diagnostics;
 use errors::ReadError;
+use errors::number::ER_CUT_VALUE_GROUP_CONCAT;
 use router::bind::merge::MergeRoute;
 use router::plan::select::merge::{ColumnAt, Combine};
 use std::borrow::Cow;
@@ -30,8 +31,6 @@ use wire::Malformed;
 use wire::double_text::DECIMALS_FLOATING;
 use wire::resultset::RowFormat;
 
-/// ER_CUT_VALUE_GROUP_CONCAT.
-pub(super) const TRUNCATION_CODE: &str = "1260";
 /// Maximum number of truncation warnings whose messages are stored, the same as in a session.
 const TRUNCATIONS_MAX: u16 = 64;
 /// Maximum bytes that the proxy concatenates for all values of one group. Longer values are left to a server.
@@ -277,7 +276,9 @@ impl<'a> Aggregate<'a> {
         for truncation in &truncations {
             if self.summary.truncations < TRUNCATIONS_MAX {
                 let message = format!("Row {} was cut by GROUP_CONCAT()", truncation.row);
-                self.summary.diagnostics.warn(TRUNCATION_CODE, message);
+                self.summary
+                    .diagnostics
+                    .warn(ER_CUT_VALUE_GROUP_CONCAT, message);
             }
             self.summary.truncations = self.summary.truncations.saturating_add(1);
         }

@@ -20,7 +20,7 @@ use self::request::request;
 use self::shard_reads::{client_error, send};
 use self::stream_merge::{Merge, MergedRows};
 use super::abort::Abort;
-use super::aggregate::{Summary, TRUNCATION_CODE};
+use super::aggregate::Summary;
 use super::validate;
 use crate::exec::Run;
 use crate::exec::backend::leased;
@@ -36,6 +36,7 @@ use crate::session::{ExecError, Outcome, Session};
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::ReadError;
+use errors::number::{ER_CUT_VALUE_GROUP_CONCAT, ER_OUT_OF_SORTMEMORY, ER_WRONG_FIELD_WITH_GROUP};
 use router::bind::limit::RowLimit;
 use router::bind::merge::MergeRoute;
 use router::plan::locking::key_literals::NAMED_ROWS_MAX;
@@ -45,11 +46,6 @@ use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// Maximum number of digests that a worker remembers as having oversized groups.
 const LONG_GROUPS_MAX: usize = 10_000;
-/// ER_WRONG_FIELD_WITH_GROUP: a shard may raise it for helper columns that the client's statement does not
-/// have.
-const NOT_GROUPED: u16 = 1055;
-/// ER_OUT_OF_SORTMEMORY: for a fold, shards sort rows that a single server would not have to sort.
-const OUT_OF_SORT_MEMORY: u16 = 1038;
 
 const INCOMPARABLE: NoResult =
     NoResult::Unsupported("the proxy cannot compare or add the values exactly");
@@ -90,7 +86,8 @@ impl Execute for MergeRoute {
         }
         match attempt(session, self, None, run).await {
             // A shard may raise this error on prepare, before there are results to merge.
-            Err(NoResult::Failed(ExecError::Server(e))) if e.code == NOT_GROUPED => {
+            // A shard may raise it for helper columns that the client's statement does not have.
+            Err(NoResult::Failed(ExecError::Server(e))) if e.code == ER_WRONG_FIELD_WITH_GROUP => {
                 Err(INCOMPARABLE)
             }
             done => Ok(done?.0),
@@ -259,7 +256,8 @@ fn is_rewrite_error(error: &ExecError, route: &MergeRoute) -> bool {
     let ExecError::Server(e) = error else {
         return false;
     };
-    e.code == NOT_GROUPED || e.code == OUT_OF_SORT_MEMORY && route.fold.is_some()
+    // For a fold, shards sort rows that a single server would not have to sort.
+    e.code == ER_WRONG_FIELD_WITH_GROUP || e.code == ER_OUT_OF_SORTMEMORY && route.fold.is_some()
 }
 
 /// Chooses the fallback for an aborted merge.
@@ -325,9 +323,15 @@ async fn build_outcome(
     let mut diagnostics = Diagnostics::default();
     for (shard, mut count) in warned {
         let mut own = fetched.remove(&shard).transpose()?.unwrap_or_default();
-        if route.has_concat() && own.conditions.iter().any(|c| c.1 == TRUNCATION_CODE) {
+        if route.has_concat()
+            && own
+                .conditions
+                .iter()
+                .any(|c| c.1.parse::<u16>() == Ok(ER_CUT_VALUE_GROUP_CONCAT))
+        {
             // The shard truncated the value of a single row, and its row numbers differ from the result's.
-            own.conditions.retain(|c| c.1 != TRUNCATION_CODE);
+            own.conditions
+                .retain(|c| c.1.parse::<u16>() != Ok(ER_CUT_VALUE_GROUP_CONCAT));
             count = u16::try_from(own.count()).unwrap_or(u16::MAX);
         }
         warnings = warnings.saturating_add(count);

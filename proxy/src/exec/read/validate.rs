@@ -7,12 +7,8 @@ use crate::exec::backend::leased;
 use crate::session::cancellation::cancellable;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
+use errors::number::{ER_MAX_PREPARED_STMT_COUNT_REACHED, ER_NO_SUCH_TABLE};
 use std::hash::{DefaultHasher, Hash, Hasher};
-
-/// `ER_NO_SUCH_TABLE`: an unsharded table of the statement is on another shard.
-const NO_SUCH_TABLE: u16 = 1146;
-/// `ER_MAX_PREPARED_STMT_COUNT_REACHED`, which says nothing about the statement's validity.
-const TOO_MANY_PREPARED: u16 = 1461;
 
 /// Prepares the statement on the first shard, unless the plan records that it is valid. A server error is
 /// returned to the client. `variant` distinguishes texts of one plan whose literals may affect validity.
@@ -43,8 +39,10 @@ pub(crate) async fn check(
     })
     .await
     {
-        Ok(Err(err)) if err.code == TOO_MANY_PREPARED => Ok(()),
-        Ok(Err(err)) if err.code != NO_SUCH_TABLE => {
+        // This says nothing about the statement's validity.
+        Ok(Err(err)) if err.code == ER_MAX_PREPARED_STMT_COUNT_REACHED => Ok(()),
+        // A missing table may be an unsharded one on another shard.
+        Ok(Err(err)) if err.code != ER_NO_SUCH_TABLE => {
             session.check_after_error(shards).await;
             Err(ExecError::Server(err))
         }

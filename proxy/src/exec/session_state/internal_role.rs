@@ -7,13 +7,14 @@ use super::statement_variables::run_with_variables;
 use crate::exec::Run;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::Table;
+use errors::number::{ER_NO_SUCH_USER, ER_VIEW_INVALID};
 use router::Operator;
 use router::bind::node::Steps;
 use shard::ACTIVE_ROLE;
 use shard::account::{InternalRole, is_access_denied};
 
 /// ER_VIEW_INVALID, which is also the error for a definer without privileges, and ER_NO_SUCH_USER.
-const VIEW_DENIED: [u16; 2] = [1356, 1449];
+const VIEW_DENIED: [u16; 2] = [ER_VIEW_INVALID, ER_NO_SUCH_USER];
 
 /// Returns true if an operator sends more to the shards than the statement or parts of it.
 pub(crate) fn has_internal_steps(operator: &Operator, run: Run<'_>) -> bool {

@@ -4,13 +4,26 @@ use crate::exec::Run;
 use crate::session::{ExecError, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
+use errors::number::{
+    ER_CONNECTION_KILLED, ER_OPTION_PREVENTS_STATEMENT, ER_OUT_OF_RESOURCES, ER_OUTOFMEMORY,
+    ER_QUERY_INTERRUPTED, ER_QUERY_TIMEOUT, ER_SERVER_SHUTDOWN, ER_STATEMENT_TIMEOUT,
+};
 use router::Plan;
 use shard::ShardError;
 use sql::ObjectName;
 use sql::ddl::Ddl;
 
 /// Errors of a statement that was killed, or ran out of time or memory, before it had a result.
-const INTERRUPTED: [u16; 8] = [1037, 1041, 1053, 1290, 1317, 1927, 1969, 3024];
+const INTERRUPTED: [u16; 8] = [
+    ER_OUTOFMEMORY,
+    ER_OUT_OF_RESOURCES,
+    ER_SERVER_SHUTDOWN,
+    ER_OPTION_PREVENTS_STATEMENT,
+    ER_QUERY_INTERRUPTED,
+    ER_CONNECTION_KILLED,
+    ER_STATEMENT_TIMEOUT,
+    ER_QUERY_TIMEOUT,
+];
 
 /// Returns the shards on which the session may have temporary tables.
 pub(crate) fn owning_shards(session: &Session) -> Vec<ShardId> {
@@ -114,7 +127,7 @@ async fn check_shadowed_on(
     let is_on_owner = |name: &TableName| {
         let table = run.catalog.table(&name.database, &name.table);
         table.is_some_and(
-            |t| matches!(t.placement, Placement::Single(session) | Placement::View(session) if session == owner),
+            |t| matches!(t.placement, Placement::Single(shard) | Placement::View(shard) if shard == owner),
         )
     };
     if run.plan.tables.iter().all(is_on_owner) {

@@ -12,6 +12,10 @@ use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
 use crate::worker::lock_waits;
 use catalog::ShardId;
+use errors::number::{
+    ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
+    ER_QUERY_INTERRUPTED, ER_STATEMENT_TIMEOUT,
+};
 use errors::{TransactionError, WriteError};
 use router::StatementFlags;
 use shard::conn::ServerResponse;
@@ -25,12 +29,14 @@ use wire::reply::{ErrPacket, OkPacket};
 /// a statement rolls back only to its own.
 const STATEMENT_SAVEPOINT: &str = "__shardwright_statement";
 
-/// ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION.
-const READ_ONLY: u16 = 1792;
-
 /// Errors that interrupt a statement but are not caused by it: lock wait timeout, deadlock, KILL and
 /// `max_statement_time`.
-pub(crate) const INTERRUPTIONS: [u16; 4] = [1205, 1213, 1317, 1969];
+pub(crate) const INTERRUPTIONS: [u16; 4] = [
+    ER_LOCK_WAIT_TIMEOUT,
+    ER_LOCK_DEADLOCK,
+    ER_QUERY_INTERRUPTED,
+    ER_STATEMENT_TIMEOUT,
+];
 
 /// Which inserted rows a server counts as duplicates (`mysql_insert` in MariaDB's `sql_insert.cc`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,7 +158,10 @@ pub(crate) async fn rollback_implicit(session: &mut Session, stop: &ExecError) {
     let next = session.branches.next.take();
     session.branches.rollback_all().await;
     // No transaction began, so SET TRANSACTION still applies to the next one.
-    let is_refused = matches!(stop, ExecError::Server(err) if err.code == READ_ONLY);
+    let is_refused = matches!(
+        stop,
+        ExecError::Server(err) if err.code == ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
+    );
     session.branches.next = next.filter(|_| is_refused);
 }
 
@@ -469,7 +478,7 @@ async fn rollback_statement(
     if let Some(shard) = ended {
         // The whole transaction was rolled back, and the error must tell the client so.
         session.branches.rollback_all().await;
-        if err.code == 1213 || final_timeouts.contains(&shard) {
+        if err.code == ER_LOCK_DEADLOCK || final_timeouts.contains(&shard) {
             return ExecError::Server(err);
         }
         let cause = err.message;

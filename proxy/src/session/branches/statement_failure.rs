@@ -1,6 +1,6 @@
 //! Determines what a failed statement has left of the transaction on each shard.
 
-use super::{Branches, DEADLOCK};
+use super::Branches;
 use crate::session::branch::Branch;
 use crate::session::client_state::ClientState;
 use crate::session::exec_error::{ExecError, ExecResult};
@@ -8,6 +8,7 @@ use crate::session::transaction::Transaction;
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::Retry::AfterCheck;
+use errors::number::ER_LOCK_DEADLOCK;
 use errors::{SessionError, TransactionError};
 use futures_util::future::join_all;
 
@@ -84,7 +85,7 @@ impl Branches {
             ExecError::Gone => (0, String::new()),
         };
         Err(match code {
-            DEADLOCK => TransactionError::Deadlock.into(),
+            ER_LOCK_DEADLOCK => TransactionError::Deadlock.into(),
             _ => TransactionError::RolledBack { cause }.into(),
         })
     }

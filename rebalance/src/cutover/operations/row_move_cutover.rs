@@ -15,6 +15,7 @@ use crate::model::row_move_plan::MoveSize;
 use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, ShardId};
+use errors::number::ER_DUP_ENTRY;
 use schema::insert_fence;
 use shard::ServerConn;
 use std::time::Duration;
@@ -27,8 +28,6 @@ use txn::undo::quiescence::{has_provisional_changes, skip_lock_checks};
 const NAMED_MAX: usize = 500;
 /// Pause before checking again whether a provisional commit has been decided.
 const IN_DOUBT_PAUSE: Duration = Duration::from_millis(5);
-/// ER_DUP_ENTRY.
-const DUPLICATE: u16 = 1062;
 
 /// A row count and the XOR of the row fingerprints.
 type Checksum = (u64, u64);
@@ -235,7 +234,7 @@ async fn move_out(
 async fn move_in(conn: &mut ServerConn, table: &MovingTable) -> Result<Checksum, ReshardError> {
     let shadow = table.shadow_sql();
     match insert_serving_rows(conn, table, &shadow).await {
-        Err(e) if e.code == Some(DUPLICATE) => Err(e.with_context(&format!(
+        Err(e) if e.code == Some(ER_DUP_ENTRY) => Err(e.with_context(&format!(
             "a moving row of {} has the same unique value as a row on its new shard; change one of them",
             table.name
         ))),

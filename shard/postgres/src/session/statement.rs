@@ -11,6 +11,7 @@ use crate::responder::Reply;
 use crate::variables::Variables;
 use catalog::Placement;
 use chrono::{DateTime, NaiveDateTime};
+use errors::number::ER_CANT_REOPEN_TABLE;
 use postgres_sql::PgTable;
 use postgres_sql::argument::Invocation;
 use postgres_sql::gather::{mentions, takes_locks};
@@ -30,8 +31,6 @@ const REPLANS_MAX: u32 = 3;
 /// How often a translated statement that has missed rows is repeated. It is then gathered, which keeps its
 /// locks between attempts.
 const RETRIES_MAX: u32 = 8;
-/// ER_CANT_REOPEN_TABLE: MySQL opens a temporary table only once per statement.
-const CANT_REOPEN_TABLE: u16 = 1137;
 /// The first words of statements that may read or write rows.
 const DATA_VERBS: [&str; 9] = [
     "SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "DO",
@@ -457,7 +456,8 @@ impl Session {
             }
         };
         match Box::pin(self.run_gathered(request, execution, plan, attempt, why.clone())).await {
-            Err(Failure::Client(err)) if err.code == CANT_REOPEN_TABLE => {
+            // MySQL opens a temporary table only once per statement.
+            Err(Failure::Client(err)) if err.code == ER_CANT_REOPEN_TABLE => {
                 Err(unsupported(format!(
                     "{} in a statement that uses a table twice, with MySQL as the dialect shard",
                     why.0

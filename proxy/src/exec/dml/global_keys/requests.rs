@@ -8,6 +8,7 @@ use crate::exec::read::gather::source::Sources;
 use crate::session::{ExecError, Session};
 use crate::worker::lock_waits;
 use catalog::{ShardId, TableName};
+use errors::number::ER_LOCK_DEADLOCK;
 use errors::{AvailabilityError, TransactionError};
 use router::plan::global_keys::GlobalKeys;
 use shard::Settings;
@@ -106,11 +107,10 @@ async fn exchange(
 pub(super) fn first_error(
     mut responses: Vec<ServerResponse>,
 ) -> Result<Vec<ServerResponse>, ExecError> {
-    const DEADLOCK: u16 = 1213;
     let errors = responses
         .iter_mut()
         .filter_map(|response| response.err.take());
-    match errors.min_by_key(|err| err.code != DEADLOCK) {
+    match errors.min_by_key(|err| err.code != ER_LOCK_DEADLOCK) {
         Some(err) => Err(ExecError::Server(err)),
         None => Ok(responses),
     }

@@ -5,20 +5,34 @@ use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Table;
 use errors::WriteError;
+use errors::number::{
+    ER_BAD_NULL_ERROR, ER_CHECK_CONSTRAINT_VIOLATED, ER_CONSTRAINT_FAILED, ER_DUP_ENTRY,
+    ER_NO_DEFAULT_FOR_FIELD, ER_NO_REFERENCED_ROW, ER_NO_REFERENCED_ROW_2, ER_ROW_IS_REFERENCED,
+    ER_ROW_IS_REFERENCED_2, ER_WARN_NULL_TO_NOTNULL,
+};
 use router::plan::dml::staged_write::{StagedEffect, StagedWrite};
 use std::sync::Arc;
 use wire::reply::OkPacket;
 
-/// ER_DUP_ENTRY.
-const DUPLICATE: u16 = 1062;
 /// ER_ROW_IS_REFERENCED_2, ER_NO_REFERENCED_ROW_2, and their variants without constraint names.
-const FOREIGN_KEY_ERRORS: [u16; 4] = [1451, 1452, 1217, 1216];
+const FOREIGN_KEY_ERRORS: [u16; 4] = [
+    ER_ROW_IS_REFERENCED_2,
+    ER_NO_REFERENCED_ROW_2,
+    ER_ROW_IS_REFERENCED,
+    ER_NO_REFERENCED_ROW,
+];
 /// Checks that a server makes after BEFORE triggers: NULL (two codes), a missing value, and CHECK on MariaDB
 /// and on MySQL.
-const CHECKED_AFTER_TRIGGERS: [u16; 5] = [1048, 1263, 1364, 4025, 3819];
+const CHECKED_AFTER_TRIGGERS: [u16; 5] = [
+    ER_BAD_NULL_ERROR,
+    ER_WARN_NULL_TO_NOTNULL,
+    ER_NO_DEFAULT_FOR_FIELD,
+    ER_CONSTRAINT_FAILED,
+    ER_CHECK_CONSTRAINT_VIOLATED,
+];
 
 pub(super) fn is_duplicate(error: &ExecError) -> bool {
-    matches!(error, ExecError::Server(err) if err.code == DUPLICATE)
+    matches!(error, ExecError::Server(err) if err.code == ER_DUP_ENTRY)
 }
 
 /// Replaces a shard's error with a refusal if IGNORE would have made it a warning.
@@ -26,7 +40,7 @@ pub(super) fn refuse_if_ignored(staged: &StagedWrite, error: ExecError) -> ExecE
     match error {
         ExecError::Server(err)
             if staged.ignores
-                && (err.code == DUPLICATE || FOREIGN_KEY_ERRORS.contains(&err.code)) =>
+                && (err.code == ER_DUP_ENTRY || FOREIGN_KEY_ERRORS.contains(&err.code)) =>
         {
             let cause = err.message.clone();
             WriteError::StagedIgnore { cause }.into()

@@ -23,12 +23,12 @@ use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
 use crate::exec::transaction::{control, key_updates};
-use crate::session::branches::DEADLOCK;
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::lock_waits;
 use catalog::definition::Column;
 use catalog::{Placement, ShardId};
 use errors::TransactionError;
+use errors::number::{ER_BAD_NULL_ERROR, ER_LOCK_DEADLOCK};
 use router::bind::args::time_zone::SessionZone;
 use router::bind::insert_select::InsertSelectRoute;
 use router::bind::node::Node;
@@ -40,8 +40,6 @@ use wire::column::{ResultColumn, column_type as t};
 use wire::reply::OkPacket;
 use wire::resultset::RowFormat;
 
-/// ER_BAD_NULL_ERROR, which an aggregate of no rows may raise.
-const BAD_NULL: u16 = 1048;
 /// Id of the `binary` collation.
 const BINARY: u16 = 63;
 /// A decimal of this scale may have been rounded. A greater scale marks a floating-point number as unrounded.
@@ -141,7 +139,7 @@ async fn write(
 
 async fn is_deadlock_victim(session: &mut Session, why: &NoResult) -> bool {
     lock_waits::was_victim(session.branches.watch.take()).await
-        || matches!(why, NoResult::Failed(ExecError::Server(err)) if err.code == DEADLOCK)
+        || matches!(why, NoResult::Failed(ExecError::Server(err)) if err.code == ER_LOCK_DEADLOCK)
 }
 
 /// True if batches need no connection to `source`, and a rollback undoes all their effects.
@@ -195,7 +193,8 @@ async fn create_staging(
                 .ok_or(INEXACT)?;
         }
         Ok((ok, _)) if ok.warnings == 0 => {}
-        Err(ExecError::Server(err)) if err.code == BAD_NULL => {}
+        // An aggregate of no rows may raise this error.
+        Err(ExecError::Server(err)) if err.code == ER_BAD_NULL_ERROR => {}
         Ok(_) | Err(ExecError::Server(_)) => return Err(INEXACT),
         Err(error) => return Err(error.into()),
     }

@@ -12,6 +12,7 @@ use crate::estimate_cache::EstimateCache;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::{ShardId, TableName};
+use errors::number::ER_KEY_DOES_NOT_EXITS;
 use router::bind::gather::GatherRoute;
 use router::bind::gather::estimate::{LockScope, ReadEstimate};
 use router::bind::gather::locking_limit::FirstRowsRead;
@@ -19,9 +20,6 @@ use router::bind::gather::reference_row_locks::ReferenceRowLocker;
 use router::bind::gather::schedule::{FetchSchedule, FetchStep, TableRead};
 use router::plan::dml::staged_write::{StagedWrite, StagingDefinition};
 use schema::indexes::indexes;
-
-/// ER_KEY_DOES_NOT_EXITS: an ALTER TABLE has not reached all shards yet.
-const NO_SUCH_INDEX: u16 = 1176;
 
 /// The locking behavior of a gather.
 #[derive(Clone, Copy)]
@@ -153,7 +151,8 @@ impl<'r> Fetcher<'r> {
                 .as_ref()
                 .map_or_else(is_expression_error, |warnings| *warnings > 0);
             let lacks_index =
-                matches!(&result, Err(ExecError::Server(e)) if e.code == NO_SUCH_INDEX);
+                // An ALTER TABLE has not reached all shards yet.
+                matches!(&result, Err(ExecError::Server(e)) if e.code == ER_KEY_DOES_NOT_EXITS);
             if pushdown_failed && read.copied.needs_session()
                 || lacks_index && read.wants_indexes(self.locking.locks)
             {

@@ -9,13 +9,12 @@ use crate::session::ExecError;
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::AvailabilityError;
+use errors::number::ER_BAD_FIELD_ERROR;
 use futures_util::future::join_all;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
 use std::collections::HashSet;
 use wire::command::execute::ParamList;
 
-/// ER_BAD_FIELD_ERROR.
-const UNKNOWN_COLUMN: u16 = 1054;
 /// The maximum size of the rows that are remembered in order to skip their duplicates.
 const SEEN_BYTES_MAX: usize = 1 << 20;
 
@@ -180,7 +179,7 @@ fn worse_of(first: ExecError, later: ExecError) -> ExecError {
 fn map_schema_mismatch(worker: &Worker, streams: &Streams, error: ExecError) -> ExecError {
     let is_ours = |text: &str| text.ends_with("in 'SELECT'") || text.ends_with("in 'field list'");
     match &error {
-        ExecError::Server(err) if err.code == UNKNOWN_COLUMN && is_ours(&err.message) => {}
+        ExecError::Server(err) if err.code == ER_BAD_FIELD_ERROR && is_ours(&err.message) => {}
         _ => return error,
     }
     let failed = |n: &usize| matches!(streams.get(*n).1.end(), Some(StreamEnd::Err(_)));
