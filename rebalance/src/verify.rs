@@ -192,7 +192,7 @@ impl VerifyPass {
         if high.is_none() && has_more_sides {
             self.side += 1;
         } else if high.is_none() {
-            self.table = self.table + 1;
+            self.table += 1;
             self.side = 0;
             self.chunks = 0;
         }

@@ -187,8 +187,8 @@ impl Batch {
 
     /// Completes the current row, whose values total `bytes`.
     pub fn end_row(&mut self, bytes: usize) {
-        self.rows = self.rows + 1;
-        self.bytes = self.bytes + bytes;
+        self.rows += 1;
+        self.bytes += bytes;
     }
 
     /// Returns the parameter list, for appending parameters that follow the rows.

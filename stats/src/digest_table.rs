@@ -261,7 +261,7 @@ mod tests {
             let us = 50 + n % 100;
             table.add(&one_off, &took(us));
             table.add(&slow[n as usize % 100], &took(400));
-            count = count + 2;
+            count += 2;
             time = time + us + 400;
         }
         assert!(table.entries.len() <= 1_000 && table.indexes.len() == table.entries.len());

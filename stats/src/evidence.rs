@@ -154,11 +154,11 @@ impl Samples {
         match self.latest.take() {
             None => return,
             Some(Sample::Waiting(wait)) => {
-                e.lock_us = e.lock_us + us;
+                e.lock_us += us;
                 e.wait = Some(wait);
             }
             Some(Sample::Unresponsive(shard)) => {
-                e.unresponsive_us = e.unresponsive_us + us;
+                e.unresponsive_us += us;
                 e.unresponsive = Some(shard);
             }
             Some(Sample::Executing(execution)) => {

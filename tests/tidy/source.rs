@@ -113,12 +113,12 @@ fn comment_length(bytes: &[u8]) -> usize {
     while at < bytes.len() {
         match &bytes[at..] {
             [b'/', b'*', ..] => {
-                depth = depth + 1;
-                at = at + 2;
+                depth += 1;
+                at += 2;
             }
             [b'*', b'/', ..] => {
-                depth = depth - 1;
-                at = at + 2;
+                depth -= 1;
+                at += 2;
             }
             _ => at += 1,
         }

@@ -131,7 +131,7 @@ impl SessionInfo {
     pub fn begin(&self, command: &'static str, statement: &[u8], now_ms: u64) {
         let mut t = lock(&self.text);
         t.command = command;
-        t.number = t.number + 1;
+        t.number += 1;
         t.samples = None;
         t.statement.clear();
         let n = statement.len().min(STATEMENT_BYTES_MAX);

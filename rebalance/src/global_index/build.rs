@@ -261,9 +261,9 @@ impl KeyScan<'_> {
         for some in entries.chunks(BATCH_VALUES) {
             let some = Vec::from_iter(some.iter().map(|(value, owner)| (value, owner)));
             let sql = if overwrites_owners {
-                keys.overwrite_entries(key, &**index, &some)
+                keys.overwrite_entries(key, index, &some)
             } else {
-                keys.insert_entries(key, &**index, &some) + " ON DUPLICATE KEY UPDATE k0 = k0"
+                keys.insert_entries(key, index, &some) + " ON DUPLICATE KEY UPDATE k0 = k0"
             };
             let response = self.key.conns.on(shard).await?.run(&sql).await?;
             affected += response.ok.map_or(0, |ok| ok.affected_rows);

@@ -63,7 +63,7 @@ pub(super) async fn remove(
         for some in values.chunks(BATCH_VALUES) {
             let keys = &key.rows.keys;
             let some = Vec::from_iter(some);
-            let delete = keys.delete_entries(&key.rows.key, &*index, &some);
+            let delete = keys.delete_entries(&key.rows.key, &index, &some);
             let conn = key.conns.on(shard).await?;
             conn.run("BEGIN").await?;
             let end = match conn.run(&delete).await.map_err(IndexError::from) {

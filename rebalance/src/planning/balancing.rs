@@ -77,7 +77,7 @@ fn spread_slots(parts: &[HashPartition], shards: &[ShardId]) -> Vec<HashPartitio
             *n -= 1;
         }
         *owner = *to;
-        *left = *left - 1;
+        *left -= 1;
         if *left == 0 {
             lacking.pop();
         }

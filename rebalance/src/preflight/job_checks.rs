@@ -255,8 +255,8 @@ async fn estimate(
     for source in &table.sources {
         let mut conn = servers.connect(*source).await?;
         if let Some(size) = table_size(&mut conn, name).await? {
-            rows = rows + size.rows;
-            bytes = bytes + size.bytes;
+            rows += size.rows;
+            bytes += size.bytes;
             let engine = size.engine;
             if !engine.eq_ignore_ascii_case("innodb") {
                 obstacles.push(format!(

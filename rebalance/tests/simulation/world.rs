@@ -204,7 +204,7 @@ impl World {
         match self.shards.row(statement.shard, statement.key) {
             Some(value) if value == last => {
                 *value = *last + 1;
-                *last = *last + 1;
+                *last += 1;
             }
             found => return Err(format!("{statement:?} finds {found:?} instead of {last}")),
         }

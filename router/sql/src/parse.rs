@@ -253,13 +253,13 @@ fn check_size(text: &[u8], tokens: &[Token]) -> Result<(), ParseError> {
             TokenKind::Op(Op::Comma) => is_chain = false,
             TokenKind::Op(Op::Dot | Op::Semicolon) => {}
             TokenKind::Op(Op::OrOr | Op::AndAnd) => {
-                operators = operators + 1;
+                operators += 1;
                 is_chain = false;
             }
             TokenKind::Op(Op::Plus | Op::Minus | Op::Star | Op::Not) => operators += 1,
             TokenKind::Op(_) => operators += usize::from(std::mem::replace(&mut is_chain, true)),
             TokenKind::Word if is(&["OR", "AND"]) => {
-                operators = operators + 1;
+                operators += 1;
                 is_chain = false;
             }
             TokenKind::Word if is(&["NOT", "CASE", "OPERATOR"]) => operators += 1,

@@ -42,7 +42,7 @@ async fn write(port: u16, writes: Arc<Writes>) -> Vec<usize> {
             continue;
         }
         values[id] = n;
-        n = n + 1;
+        n += 1;
         writes.acknowledged.fetch_add(1, Ordering::Relaxed);
         if writes.stop.load(Ordering::Relaxed) {
             return values;

@@ -91,7 +91,7 @@ impl Evaluator {
         }
         for s in &counters.unreachable {
             let (polls, at_ms) = self.silent.entry(s.proxy.clone()).or_default();
-            *polls = *polls + 1;
+            *polls += 1;
             *at_ms = now_ms;
         }
         self.silent

@@ -57,8 +57,10 @@ impl AlterClauses {
     /// Parses a statement from its start; `None` if it is neither ALTER TABLE nor CREATE INDEX.
     pub fn of(start: Cursor<'_>) -> Option<AlterClauses> {
         let mut c = start;
-        let mut out = AlterClauses::default();
-        out.is_create_index = c.eat_one(&["ALTER", "CREATE"])? == "CREATE";
+        let mut out = AlterClauses {
+            is_create_index: c.eat_one(&["ALTER", "CREATE"])? == "CREATE",
+            ..Default::default()
+        };
         let online = c.position();
         if c.eat("ONLINE") {
             out.online = Some(online..c.end_of_last());

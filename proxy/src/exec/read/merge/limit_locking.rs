@@ -104,7 +104,7 @@ pub(super) async fn lock_plans(
         let mut rows = limits.clone();
         let mut limits = limits;
         for n in gaps.shards() {
-            rows[n] = rows[n] - 1;
+            rows[n] -= 1;
             limits[n] = u64::MAX;
         }
         let proof = Proof::Gaps(Box::new(gaps));
