@@ -225,9 +225,6 @@ mod tests {
                 .lines()
                 .any(|l| l.starts_with(&row) && l.contains(&key));
             assert!(is_listed, "{}", setting.name);
-            let name = setting.name.to_string();
-            let value = None;
-            assert_eq!(catalog::Command::Set { name, value }.format(), 2);
         }
     }
 

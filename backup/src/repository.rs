@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The format of a repository without a key, and of an encrypted one from an earlier version.
+/// The format of a repository without a key.
 const PLAIN_MANIFESTS: u32 = 1;
 /// The format with keys that are derived for the cluster, and with authenticated manifests.
 const AUTHENTICATED_MANIFESTS: u32 = 2;
@@ -38,6 +38,13 @@ struct Identity {
     format: u32,
     cluster: String,
     key: Option<String>,
+}
+
+impl Identity {
+    fn has_known_format(&self) -> bool {
+        self.format == AUTHENTICATED_MANIFESTS
+            || self.format == PLAIN_MANIFESTS && self.key.is_none()
+    }
 }
 
 /// The manifests of a repository.
@@ -105,17 +112,12 @@ impl Repository {
             return Ok(None);
         };
         let identity = serde_json::from_slice::<Identity>(&text).ok();
-        let Some(identity) = identity.filter(|identity| {
-            [PLAIN_MANIFESTS, AUTHENTICATED_MANIFESTS].contains(&identity.format)
-        }) else {
+        let Some(identity) = identity.filter(Identity::has_known_format) else {
             return refused(format!(
-                "{location}/{IDENTITY} is damaged, or is from a newer version"
+                "{location}/{IDENTITY} is damaged, or has a format that this version cannot read"
             ));
         };
-        let key = master.map(|master| match identity.format {
-            PLAIN_MANIFESTS => master.underived(),
-            _ => master.derive(&identity.cluster),
-        });
+        let key = master.map(|master| master.derive(&identity.cluster));
         let key = key.transpose()?.map(Arc::new);
         match (key.as_ref().map(|key| &key.fingerprint), &identity.key) {
             (Some(_), None) => {
@@ -210,17 +212,10 @@ impl Repository {
     /// For an encrypted repository, returns the reason if altered manifests would go unnoticed.
     pub fn authentication_warning(&self) -> Option<String> {
         let location = &self.location;
-        match self.identity.format {
-            _ if !self.is_encrypted() => None,
-            PLAIN_MANIFESTS => Some(format!(
-                "the manifests in {location} are not authenticated, because an earlier version created it: \
-                 back up to a new location, with a new key"
-            )),
-            _ if self.key.is_none() => Some(format!(
-                "the manifests in {location} are not authenticated without --key-file"
-            )),
-            _ => None,
-        }
+        let lacks_key = self.is_encrypted() && self.key.is_none();
+        lacks_key.then(|| {
+            format!("the manifests in {location} are not authenticated without --key-file")
+        })
     }
 
     fn unreadable(&self, error: object_store::Error) -> BackupError {

@@ -10,10 +10,10 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use catalog::format::{FIRST_FORMAT, LATEST_FORMAT, too_old};
+use catalog::format::{LATEST_FORMAT, OLDEST_FORMAT, too_old};
 use catalog::{Proposal, Rejected};
 use meta_client::http::{has_bearer_token, submit_path};
-use meta_client::protocol::{CatalogUpdateResponse, LONG_POLL_MS_MAX, Renew};
+use meta_client::protocol::{LONG_POLL_MS_MAX, Renew};
 use meta_client::{MemberChange, MetaError};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ pub(crate) fn routes(node: MetaNode, tokens: &[String], address: &str) -> Router
             }
         })
     };
-    let submit_paths = (FIRST_FORMAT..=LATEST_FORMAT).map(submit_path);
+    let submit_paths = (OLDEST_FORMAT..=LATEST_FORMAT).map(submit_path);
     submit_paths
         .fold(Router::new(), |routes, path| {
             routes.route(&path, post(submit))
@@ -123,8 +123,8 @@ impl Forwarding {
 struct PollParams {
     epoch: u64,
     wait_ms: u64,
-    /// The highest catalog format that the proxy supports. Proxies of the first format do not send it.
-    format: Option<u32>,
+    /// The highest catalog format that the proxy supports.
+    format: u32,
 }
 
 /// The body of `/v1/init`.
@@ -145,16 +145,10 @@ async fn submit(
 async fn poll_catalog(State(app): State<App>, Query(s): Query<PollParams>) -> Response {
     let wait = Duration::from_millis(s.wait_ms.min(LONG_POLL_MS_MAX));
     let update = app.node.poll_catalog(s.epoch, wait).await;
-    let supported = s.format.unwrap_or(FIRST_FORMAT);
+    let supported = s.format;
     let format = app.node.catalog_format();
     if supported >= format {
         return respond(update);
-    }
-    // After an error, a starting proxy of the first format would serve clients from its outdated cache.
-    // After an empty response, it exits.
-    if s.format.is_none() && wait.is_zero() {
-        tracing::warn!("{}", too_old("a starting proxy", supported, format));
-        return respond(Ok(CatalogUpdateResponse::default()));
     }
     let why = too_old("this proxy", supported, format);
     error_response(&Rejected::Invalid(why).into())

@@ -6,16 +6,21 @@
 //! The checksum covers everything after it. A value that is truncated, corrupted or in another format version
 //! is an error, and is never used in part.
 
-use catalog::format::{FIRST_FORMAT, LATEST_FORMAT};
+use catalog::format::{LATEST_FORMAT, OLDEST_FORMAT};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The format version of values in the first catalog format. Each later catalog format adds one, so that a
-/// release refuses the log entries and snapshots that it would misread.
-pub const FORMAT: u32 = 5;
+/// The lowest format version that this release reads.
+const FORMAT: u32 = 5;
 /// The highest format version that this release reads.
-const FORMAT_MAX: u32 = FORMAT + LATEST_FORMAT - FIRST_FORMAT;
+const FORMAT_MAX: u32 = version_of(LATEST_FORMAT);
 const HEADER_LEN: usize = 12;
+
+/// The format version grows with the catalog format, so that a release refuses the log entries and snapshots
+/// that it would misread.
+const fn version_of(catalog_format: u32) -> u32 {
+    FORMAT + catalog_format - 1
+}
 
 /// An error decoding a stored value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +40,7 @@ pub enum DecodeError {
 
 /// Encodes a value with its header.
 pub fn seal<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
-    seal_as(value, FIRST_FORMAT)
+    seal_as(value, OLDEST_FORMAT)
 }
 
 /// Encodes a value that only releases with the given catalog format may read.
@@ -43,7 +48,7 @@ pub(crate) fn seal_as<T: Serialize>(
     value: &T,
     catalog_format: u32,
 ) -> Result<Vec<u8>, serde_json::Error> {
-    let format = FORMAT + catalog_format - FIRST_FORMAT;
+    let format = version_of(catalog_format);
     let mut out = vec![0; HEADER_LEN];
     serde_json::to_writer(&mut out, value)?;
     let len = (out.len() - HEADER_LEN) as u32;

@@ -1,7 +1,6 @@
 //! Tracks each proxy's last heartbeat, only in the leader's memory. A new leader grants every proxy a full
 //! lease, so that clocks of different nodes are never compared.
 
-use catalog::format::FIRST_FORMAT;
 use catalog::state::Incarnation;
 use meta_client::ProxyView;
 use meta_client::protocol::Renew;
@@ -16,8 +15,6 @@ const SUSPENDED_AFTER: Duration = Duration::from_secs(3);
 struct Heartbeat {
     at: Instant,
     epoch: Option<u64>,
-    /// The highest catalog format that the proxy supports; `None` before its first heartbeat.
-    format: Option<u32>,
 }
 
 /// The proxy leases known to a leader.
@@ -34,14 +31,8 @@ impl Leases {
             at: now,
             // A proxy that has just started has not reached any epoch yet.
             epoch: Some(renew.epoch).filter(|e| *e > 0),
-            format: Some(renew.format.max(FIRST_FORMAT)),
         };
         self.heartbeats.insert(renew.incarnation, heartbeat);
-    }
-
-    /// Returns the catalog format in a proxy's last heartbeat.
-    pub(crate) fn format(&self, incarnation: u64) -> Option<u32> {
-        self.heartbeats.get(&incarnation)?.format
     }
 
     /// Grants every proxy a full lease if this node was suspended since the last call.
@@ -71,7 +62,6 @@ impl Leases {
         let new = Heartbeat {
             at: now,
             epoch: None,
-            format: None,
         };
         for i in registered.keys() {
             self.heartbeats.entry(*i).or_insert(new);
@@ -137,7 +127,6 @@ mod tests {
         let heartbeat = Renew {
             incarnation: 1,
             epoch: 5,
-            format: 0,
         };
         l.renew(&heartbeat, at(20));
         assert!(l.overdue(&registered, at(30), limit).is_empty());
@@ -156,7 +145,6 @@ mod tests {
         let heartbeat = Renew {
             incarnation: 1,
             epoch: 5,
-            format: 0,
         };
         let mut leases = Leases::default();
         leases.renew(&heartbeat, start);

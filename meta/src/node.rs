@@ -500,7 +500,7 @@ impl MetaNode {
             applied_index: m.last_applied.map(|l| l.index),
             epoch: self.0.machine.with_state(|s| s.catalog.epoch),
             members: m.membership_config.nodes().map(member).collect(),
-            info: Some(self.own_info()),
+            info: self.own_info(),
         }
     }
 

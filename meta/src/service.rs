@@ -198,7 +198,6 @@ impl Service {
         let renew = Renew {
             incarnation: incarnation.load(Ordering::Relaxed),
             epoch,
-            format: LATEST_FORMAT,
         };
         match node.renew(renew, false).await {
             Ok(RenewReply::Leased { draining, .. }) => return draining,

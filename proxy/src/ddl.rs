@@ -47,8 +47,6 @@ struct DdlExecutor<'s> {
     table_locks: Vec<LockedTables>,
     /// The progress of the current job that the next proposal records.
     queued_progress: Vec<Command>,
-    /// False once the metadata service has refused [`Command::JobSteps`].
-    combines_steps: bool,
     /// If set, the statement waits only briefly for a metadata lock, and is repeated until this time.
     lock_retries_until: Option<tokio::time::Instant>,
     /// The catalog at the start of the statement.
@@ -73,7 +71,6 @@ impl<'s> DdlExecutor<'s> {
             has_query: false,
             table_locks: Vec::new(),
             queued_progress: Vec::new(),
-            combines_steps: true,
             lock_retries_until: None,
             initial_catalog: session.worker.catalog(),
             planned_keys: None,

@@ -283,9 +283,7 @@ fn suspect(proxy: u64, contender: &Contender) -> Suspect {
             proxy,
             number: contender.number,
         },
-        age: contender
-            .age_ms
-            .map_or(Duration::MAX, Duration::from_millis),
+        age: Duration::from_millis(contender.age_ms),
         branches: contender.connections.iter().map(|c| c.shard).collect(),
         awaited: awaited.map(|c| c.shard).collect(),
     }

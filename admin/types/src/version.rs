@@ -11,10 +11,5 @@ pub struct VersionView {
     /// The catalog epoch that the process has reached.
     pub epoch: u64,
     /// The format of the catalog. Only versions that support it can join the cluster.
-    #[serde(default = "first_format")]
     pub catalog_format: u32,
-}
-
-fn first_format() -> u32 {
-    catalog::format::FIRST_FORMAT
 }

@@ -27,8 +27,7 @@ pub(super) struct MasterKey(Vec<u8>);
 /// The keys of one repository.
 pub(super) struct EncryptionKey {
     cipher: RandomizedNonceKey,
-    /// `None` in a repository whose manifests are not authenticated.
-    manifests: Option<hmac::Key>,
+    manifests: hmac::Key,
     /// Identifies the key without revealing it.
     pub fingerprint: String,
 }
@@ -65,17 +64,8 @@ impl MasterKey {
         Ok(EncryptionKey {
             cipher: RandomizedNonceKey::new(&AES_256_GCM, derive("files").as_ref())
                 .map_err(failed)?,
-            manifests: Some(hmac::Key::new(HMAC_SHA256, derive("manifests").as_ref())),
+            manifests: hmac::Key::new(HMAC_SHA256, derive("manifests").as_ref()),
             fingerprint: hex::encode(derive("fingerprint")),
-        })
-    }
-
-    /// Returns the key of a repository from before manifests were authenticated.
-    pub(super) fn underived(&self) -> Result<EncryptionKey, BackupError> {
-        Ok(EncryptionKey {
-            cipher: RandomizedNonceKey::new(&AES_256_GCM, &self.0).map_err(failed)?,
-            manifests: None,
-            fingerprint: sha256(&[b"backup key ", &self.0[..]].concat()),
         })
     }
 }
@@ -83,18 +73,14 @@ impl MasterKey {
 impl EncryptionKey {
     /// Appends the authentication tag to a compressed manifest.
     pub(super) fn sign_manifest(&self, path: &str, bytes: &mut Vec<u8>) {
-        if let Some(key) = &self.manifests {
-            let tag = hmac::sign(key, &signed_message(path, bytes));
-            bytes.extend_from_slice(&TAG_FRAME);
-            bytes.extend_from_slice(tag.as_ref());
-        }
+        let tag = hmac::sign(&self.manifests, &signed_message(path, bytes));
+        bytes.extend_from_slice(&TAG_FRAME);
+        bytes.extend_from_slice(tag.as_ref());
     }
 
     /// Returns false if `bytes` are not what [`Self::sign_manifest`] made for this path.
     pub(super) fn accepts_manifest(&self, path: &str, bytes: &[u8]) -> bool {
-        let Some(key) = &self.manifests else {
-            return true;
-        };
+        let key = &self.manifests;
         let Some((framed, tag)) = bytes.split_last_chunk::<TAG_BYTES>() else {
             return false;
         };

@@ -246,7 +246,6 @@ mod tests {
         let good = verifier(Pbkdf2Hash::ITERATIONS);
         assert_eq!(good.parse().unwrap().hash, [0xfe; 32]);
         let catalog = add("ann@example.com", good.clone()).unwrap();
-        assert_eq!(catalog.format, 2);
         let text = serde_json::to_string(&catalog).unwrap();
         assert_eq!(serde_json::from_str::<Catalog>(&text).unwrap(), catalog);
         for name in ["", "a:b", "admin token", "a\nb"] {

@@ -16,7 +16,7 @@ use crate::reshard::{NewReshard, ReshardStep};
 use crate::routine::{RoutineId, StoredRoutine};
 use crate::silence::Silence;
 use crate::traffic::TrafficRule;
-use crate::user::{AccountChange, PrivilegeGroups, Verifiers};
+use crate::user::AccountChange;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -183,52 +183,14 @@ pub enum Command {
         /// The new definitions, at most one per table.
         tables: Vec<DefinitionUpdate>,
     },
-    /// Changes users and roles, all or none. It replaces `CreateUser`, `SetPassword`, `DropUser`, `Grant` and
-    /// `Revoke`, which only older versions propose.
+    /// Changes users and roles, all or none.
     Accounts(Vec<AccountChange>),
-    /// Creates a cluster user without privileges.
-    CreateUser {
-        /// User name.
-        name: String,
-        /// Password verifiers.
-        password: Verifiers,
-    },
-    /// Changes a user's password.
-    SetPassword {
-        /// User name.
-        name: String,
-        /// Verifiers of the new password.
-        password: Verifiers,
-    },
     /// Chooses where a user's reads run.
     SetReadPreference {
         /// User name.
         name: String,
         /// The instances that may serve the reads.
         reads: ReadPreference,
-    },
-    /// Drops a user.
-    DropUser {
-        /// User name.
-        name: String,
-    },
-    /// Grants privileges on a database to a user.
-    Grant {
-        /// User name.
-        name: String,
-        /// Database name, or `*` for all databases.
-        database: String,
-        /// The privileges to grant.
-        privileges: PrivilegeGroups,
-    },
-    /// Revokes privileges on a database from a user.
-    Revoke {
-        /// User name.
-        name: String,
-        /// Database name, or `*` for privileges that were granted on all databases.
-        database: String,
-        /// The privileges to revoke.
-        privileges: PrivilegeGroups,
     },
     /// Changes the list of administrators.
     Administrator(AdministratorCommand),
@@ -374,13 +336,12 @@ impl Command {
             }
             Command::FinishProvisioning { job } => format!("finished provisioning job {}", job.0),
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
-            Command::CreateUser { .. }
-            | Command::SetPassword { .. }
-            | Command::SetReadPreference { .. }
-            | Command::DropUser { .. }
-            | Command::Grant { .. }
-            | Command::Accounts(_)
-            | Command::Revoke { .. } => self.user_audit_text()?,
+            Command::Accounts(changes) => {
+                Vec::from_iter(changes.iter().map(AccountChange::audit_text)).join("; ")
+            }
+            Command::SetReadPreference { name, reads } => {
+                format!("set the read preference of user {name} to {reads}")
+            }
             Command::Index(command) => command.audit_text()?,
             Command::Partition(command) => command.audit_text()?,
             Command::StartReshard(new) => new.text.clone(),
@@ -407,37 +368,6 @@ impl Command {
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
             Command::FinishJob { .. } | Command::SetAlterStage(..) => return None,
             Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
-        })
-    }
-
-    fn user_audit_text(&self) -> Option<String> {
-        Some(match self {
-            Command::Accounts(changes) => {
-                Vec::from_iter(changes.iter().map(AccountChange::audit_text)).join("; ")
-            }
-            Command::CreateUser { name, .. } => format!("created user {name}"),
-            Command::SetPassword { name, .. } => format!("changed the password of user {name}"),
-            Command::SetReadPreference { name, reads } => {
-                format!("set the read preference of user {name} to {reads}")
-            }
-            Command::DropUser { name } => format!("dropped user {name}"),
-            Command::Grant {
-                name,
-                database,
-                privileges,
-            } => format!(
-                "granted {} on {database} to user {name}",
-                String::from(*privileges)
-            ),
-            Command::Revoke {
-                name,
-                database,
-                privileges,
-            } => format!(
-                "revoked {} on {database} from user {name}",
-                String::from(*privileges)
-            ),
-            _ => return None,
         })
     }
 }

@@ -5,7 +5,7 @@ use crate::administrator::Administrator;
 use crate::backup::BackupState;
 use crate::definition::TableDefinition;
 use crate::foreign_key_rule::ForeignKeyRule;
-use crate::format::{LATEST_FORMAT, too_old};
+use crate::format::check_readable;
 use crate::group::TableGroup;
 use crate::job::{Job, JobId};
 use crate::model::*;
@@ -66,18 +66,14 @@ pub(crate) struct StoredCatalog {
     backups: BackupState,
     #[serde(default)]
     administrators: BTreeMap<String, Administrator>,
-    #[serde(default)]
-    format: u32,
+    format: Option<u32>,
 }
 
 impl TryFrom<StoredCatalog> for Catalog {
     type Error = Rejected;
 
     fn try_from(stored_catalog: StoredCatalog) -> Result<Catalog, Rejected> {
-        if stored_catalog.format > LATEST_FORMAT {
-            let why = too_old("this version", LATEST_FORMAT, stored_catalog.format);
-            return Err(Rejected::Invalid(why));
-        }
+        let format = check_readable(stored_catalog.format)?;
         let groups = stored_catalog
             .groups
             .into_iter()
@@ -113,7 +109,7 @@ impl TryFrom<StoredCatalog> for Catalog {
             evacuated_zones: stored_catalog.evacuated_zones,
             backups: stored_catalog.backups,
             administrators: Arc::new(stored_catalog.administrators),
-            format: stored_catalog.format,
+            format,
         };
         catalog.put_routines(stored_catalog.routines);
         // Share equal definitions, which are common when each tenant has its own database.

@@ -4,20 +4,19 @@
 //! every node and proxy supports that format, and the catalog then records it. Until then, the catalog must
 //! serialize as the older versions expect: a new field is skipped while it has its default value.
 
-use crate::replication::LeaderCommand;
-use crate::{Catalog, Change, Command, NewJobKind};
+use crate::{Catalog, Change, Command, Rejected};
 
-/// The format that every version supports.
-pub const FIRST_FORMAT: u32 = 1;
+/// The format of a catalog to which no command has been applied yet.
+pub const NO_FORMAT: u32 = 0;
 /// The highest format that this version supports.
 pub const LATEST_FORMAT: u32 = 6;
-/// The format of the oldest version that this version can run beside.
-pub const OLDEST_FORMAT: u32 = 1;
+/// The oldest format that this version reads, and that a version beside it must support.
+pub const OLDEST_FORMAT: u32 = 6;
 
 impl Catalog {
-    /// Returns the format that a node or proxy must support to read this catalog.
+    /// Returns the format in which this catalog is stored.
     pub fn current_format(&self) -> u32 {
-        self.format.max(FIRST_FORMAT)
+        self.format.max(OLDEST_FORMAT)
     }
 }
 
@@ -27,7 +26,7 @@ impl Change {
         match self {
             Change::Catalog(command) => command.format(),
             Change::Import(state) => state.catalog.current_format(),
-            _ => FIRST_FORMAT,
+            _ => OLDEST_FORMAT,
         }
     }
 }
@@ -40,30 +39,29 @@ pub fn too_old(who: &str, supported: u32, format: u32) -> String {
 }
 
 impl Command {
-    /// Returns the lowest catalog format that has this command.
+    /// Returns the lowest catalog format that has this command. A command that is added after a release must
+    /// return a new [`LATEST_FORMAT`].
     pub fn format(&self) -> u32 {
         match self {
             Command::AsJobOwner { command, .. } => command.format(),
-            Command::JobSteps(steps) => steps.iter().map(Command::format).fold(6, u32::max),
-            Command::Leader(LeaderCommand::Step { step, .. }) if step.is_optional() => 5,
-            Command::Set { name, .. } if name == "auto_rebuild" => 5,
-            Command::PutPostgresShard(_) => 4,
-            _ if self.manages_partitions() => 3,
-            Command::Accounts(_) => 2,
-            Command::Set { name, .. } if crate::settings::is_override(name) => 2,
-            Command::Set { name, .. } if name.starts_with("audit_dml_") => 2,
-            Command::Administrator(_) => 2,
-            Command::StartJob(job) if matches!(job.kind, NewJobKind::Alter(..)) => 3,
-            Command::StartReshard(job) if job.conversion().is_some() => 3,
-            Command::Set { name, .. } if name.starts_with("online_ddl_") => 3,
-            // Only such a job has the step `StopBufferingAfterRevert`.
-            Command::StartReshard(job) if !job.method.is_table_swap() => 3,
-            Command::Set { name, .. } if name == crate::reshard::ROW_MOVE_ROWS_MAX => 3,
-            _ => FIRST_FORMAT,
+            Command::JobSteps(steps) => steps
+                .iter()
+                .map(Command::format)
+                .fold(OLDEST_FORMAT, u32::max),
+            _ => OLDEST_FORMAT,
         }
     }
 }
 
-pub(crate) fn is_first(format: &u32) -> bool {
-    *format <= FIRST_FORMAT
+/// Fails if this version cannot read a stored catalog with this format field.
+pub(crate) fn check_readable(format: Option<u32>) -> Result<u32, Rejected> {
+    let why = match format {
+        Some(format) if format > LATEST_FORMAT => too_old("this version", LATEST_FORMAT, format),
+        Some(format) if format >= OLDEST_FORMAT || format == NO_FORMAT => return Ok(format),
+        _ => format!(
+            "the catalog is older than format {OLDEST_FORMAT}, the oldest that this version reads; \
+             run the version that wrote it, and move the data to a new cluster with a dump"
+        ),
+    };
+    Err(Rejected::Invalid(why))
 }

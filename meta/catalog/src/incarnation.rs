@@ -6,7 +6,7 @@
 //! by mistake still has sessions with its number.
 
 use crate::command::Rejected;
-use crate::format::{FIRST_FORMAT, too_old};
+use crate::format::too_old;
 use crate::state::{ChangeResult, State};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -49,8 +49,7 @@ pub struct Incarnation {
     /// True for a resharding worker, which never accepts clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resharding_worker: bool,
-    /// The highest catalog format that the proxy supports; 0 stands for the first format.
-    #[serde(default, skip_serializing_if = "crate::format::is_first")]
+    /// The highest catalog format that the proxy supports.
     pub format: u32,
 }
 
@@ -72,8 +71,7 @@ pub struct Registration {
     /// True for a resharding worker, which never accepts clients.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resharding_worker: bool,
-    /// The highest catalog format that the proxy supports; 0 stands for the first format.
-    #[serde(default, skip_serializing_if = "crate::format::is_first")]
+    /// The highest catalog format that the proxy supports.
     pub format: u32,
 }
 
@@ -112,8 +110,8 @@ impl State {
         registration: &Registration,
         at_ms: u64,
     ) -> Result<ChangeResult, Rejected> {
-        let supported = registration.format.max(FIRST_FORMAT);
-        let format = self.catalog.current_format();
+        let supported = registration.format;
+        let format = self.catalog.format;
         if supported < format {
             let proxy = format!("proxy {}", registration.name);
             return Err(Rejected::Invalid(too_old(&proxy, supported, format)));
@@ -219,7 +217,7 @@ mod tests {
             }),
             number,
             resharding_worker: false,
-            format: 0,
+            format: crate::format::LATEST_FORMAT,
         }
     }
 

@@ -276,8 +276,7 @@ pub struct Catalog {
     /// The administrators, by login name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub administrators: Arc<BTreeMap<String, Administrator>>,
-    /// The highest [format](crate::format) of any applied command; 0 stands for the first format.
-    #[serde(skip_serializing_if = "crate::format::is_first")]
+    /// The highest [format](crate::format) of any applied command; 0 before the first one.
     pub format: u32,
 }
 

@@ -5,9 +5,9 @@
 //! empties or assigns to another shard. The job deletes rows, publishes the new partitions, waits until every
 //! proxy reads by them, and lifts the fence.
 
-use crate::command::{Command, Rejected};
+use crate::command::Rejected;
 use crate::group::{Sharding, TableGroup};
-use crate::job::{DdlJob, DdlPhase, Effect, Job, JobId, JobKind, JobState, NewJob};
+use crate::job::{DdlJob, DdlPhase, Job, JobId, JobKind, JobState, NewJob};
 use crate::key::KeyValue;
 use crate::model::{Catalog, GroupId, Placement, Table, TableName};
 use crate::partition_interval::PartitionInterval;
@@ -99,26 +99,6 @@ impl PartitionCommand {
                 Some(format!("removed the partition interval of {table}"))
             }
             Self::Publish(_) | Self::Finish(_) => None,
-        }
-    }
-}
-
-impl Command {
-    /// Returns true if older versions would misread the command, or drop the INTERVAL option from it.
-    pub(crate) fn manages_partitions(&self) -> bool {
-        match self {
-            Command::Partition(_) => true,
-            Command::StartReshard(new) => new.tables.iter().any(|t| t.options.interval.is_some()),
-            Command::AdvanceJob { effect, .. } | Command::FinishJob { effect, .. } => {
-                match effect {
-                    Effect::PutTable(table) => table.options.interval.is_some(),
-                    Effect::PutTables(tables) => {
-                        tables.iter().any(|t| t.options.interval.is_some())
-                    }
-                    _ => false,
-                }
-            }
-            _ => false,
         }
     }
 }

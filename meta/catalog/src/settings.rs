@@ -2,7 +2,7 @@
 
 mod overrides;
 
-pub(crate) use overrides::is_override;
+use overrides::is_override;
 pub use overrides::{FROM_FILE, OVERRIDES};
 
 use crate::dml_audit::is_valid_list;

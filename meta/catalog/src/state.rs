@@ -104,7 +104,7 @@ pub enum Change {
         keep: bool,
     },
     /// Records an action outside the catalog, such as a repair by the failover leader or a kill from the
-    /// dashboard. Affects only the audit log. The serialized name is the one that older versions read.
+    /// dashboard. Affects only the audit log.
     #[serde(rename = "RecordRepair")]
     RecordAction(String),
     /// Reports the progress of a resharding job, for display.
@@ -486,7 +486,7 @@ mod tests {
                 peer: None,
                 number: 0,
                 resharding_worker: false,
-                format: 0,
+                format: crate::format::LATEST_FORMAT,
             });
             proposal(&n.to_string(), change)
         };

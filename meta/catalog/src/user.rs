@@ -1,14 +1,12 @@
 //! Cluster users and roles, their password verifiers, and their privileges.
 
 mod change;
-mod first_format;
 mod grants;
 mod host;
 mod login_policy;
 mod privilege;
 
 pub use change::{AccountAction, AccountChange, AccountRefusal};
-pub use first_format::PrivilegeGroups;
 pub use grants::{GrantLevel, Grants};
 pub use host::{ANY_HOST, UserName};
 pub use login_policy::{LoginOption, LoginPolicy};
@@ -95,9 +93,6 @@ pub fn check_name(name: &str) -> Result<(), Rejected> {
 pub struct User {
     /// Password verifiers. Without any, nobody can log in.
     pub password: Verifiers,
-    /// Privileges in the first catalog format, until the user is changed.
-    #[serde(default, rename = "grants")]
-    groups: BTreeMap<String, PrivilegeGroups>,
     #[serde(default, skip_serializing_if = "Grants::is_empty")]
     privileges: Grants,
     /// The host part, unless it is `%`.
@@ -124,7 +119,6 @@ impl User {
     fn new(password: Verifiers) -> Self {
         Self {
             password,
-            groups: BTreeMap::new(),
             privileges: Grants::default(),
             host: None,
             is_role: false,
@@ -137,13 +131,7 @@ impl User {
 
     /// Returns the privileges that are granted directly, without those of roles.
     pub fn grants(&self) -> Grants {
-        let mut all = self.privileges.clone();
-        all.extend(
-            self.groups
-                .iter()
-                .map(|(database, groups)| groups.grant_on(database)),
-        );
-        all
+        self.privileges.clone()
     }
 
     /// Returns the name of this user, whose key in [`Catalog::users`] is `key`.
@@ -249,16 +237,5 @@ mod tests {
         assert!("fly".parse::<PrivilegeSet>().is_err() && "".parse::<PrivilegeSet>().is_err());
         let shown = format!("{:?}", User::new(good));
         assert!(!shown.contains("000"), "{shown}");
-    }
-
-    #[test]
-    fn a_user_of_the_first_format_stays_readable_by_older_versions() {
-        let stored = r#"{"password":["*0"],"grants":{"*":"read","shop":"write,admin"}}"#;
-        let user: User = serde_json::from_str(stored).unwrap();
-        assert_eq!(serde_json::to_string(&user).unwrap(), stored);
-        assert_eq!(
-            user.grants().on_database("shop"),
-            PrivilegeSet::OF_DATABASES
-        );
     }
 }

@@ -44,7 +44,7 @@ fn change(d: &mut SeededRng) -> Change {
             }),
             number: d.below(5) as u16,
             resharding_worker: d.below(5) == 0,
-            format: 0,
+            format: catalog::format::LATEST_FORMAT,
         }),
         4 => Change::Fence(Fence {
             incarnation: d.below(40) + 1,

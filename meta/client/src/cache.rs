@@ -4,7 +4,7 @@
 //! The file has a whole catalog, and then one line for each later update, so that a change does not cost more
 //! in a large catalog.
 
-use catalog::format::{FIRST_FORMAT, LATEST_FORMAT};
+use catalog::format::{LATEST_FORMAT, OLDEST_FORMAT};
 use catalog::{Catalog, Command};
 use std::io::Write;
 use std::path::Path;
@@ -32,7 +32,7 @@ pub enum CacheError {
 pub fn read(path: &Path) -> Result<Catalog, CacheError> {
     let bytes = std::fs::read(path)?;
     let damaged = |why: &str| CacheError::Damaged(why.to_string());
-    let rest = (FIRST_FORMAT..=LATEST_FORMAT)
+    let rest = (OLDEST_FORMAT..=LATEST_FORMAT)
         .find_map(|format| bytes.strip_prefix(&magic(format)[..]))
         .ok_or_else(|| damaged("unknown file type or format version"))?;
     let (crc, body) = rest

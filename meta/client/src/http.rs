@@ -1,7 +1,6 @@
 //! The HTTP client for metadata nodes: JSON over HTTP/1.1, with a bearer token in every request.
 
 use crate::MetaError;
-use catalog::format::FIRST_FORMAT;
 use catalog::{ChangeResult, Proposal, Rejected};
 use reqwest::StatusCode;
 use serde::Serialize;
@@ -34,13 +33,10 @@ pub fn has_bearer_token(authorization: Option<&str>, token: &str) -> bool {
     aws_lc_rs::constant_time::verify_slices_are_equal(sent.as_bytes(), token.as_bytes()).is_ok()
 }
 
-/// Returns the path for proposals of a catalog format. Each later format has its own, so that a node never
+/// Returns the path for proposals of a catalog format. Each format has its own, so that a node never
 /// receives a proposal that it would misread.
 pub fn submit_path(format: u32) -> String {
-    match format {
-        ..=FIRST_FORMAT => "/v1/submit".to_string(),
-        _ => format!("/v1/submit/{format}"),
-    }
+    format!("/v1/submit/{format}")
 }
 
 /// Refuses a change of the catalog format `format`. `older` describes the nodes and proxies that lack it.
@@ -207,7 +203,7 @@ impl Http {
         let url = self.url(at, &(submit_path(format) + query));
         let request = self.client.post(url).json(proposal);
         let (status, body) = self.exchange(at, request, timeout).await?;
-        if status == StatusCode::NOT_FOUND && format > FIRST_FORMAT {
+        if status == StatusCode::NOT_FOUND {
             let older = format!("the metadata node at {at} runs an older version");
             return Ok(needs_upgrade(format, &older));
         }

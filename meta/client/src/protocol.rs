@@ -25,9 +25,6 @@ pub struct Renew {
     pub incarnation: u64,
     /// The catalog epoch that all of the proxy's workers have reached.
     pub epoch: u64,
-    /// The highest catalog format that the proxy supports; 0 stands for the first format.
-    #[serde(default)]
-    pub format: u32,
 }
 
 /// The response to [`Renew`].
@@ -73,8 +70,8 @@ impl std::fmt::Display for MemberRole {
 /// What a node reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeInfo {
-    /// Software version; unknown for versions that support only the first catalog format.
-    pub version: Option<String>,
+    /// Software version.
+    pub version: String,
     /// The highest catalog format that the node supports.
     pub format: u32,
     /// When the node's TLS certificate expires, in Unix milliseconds.
@@ -112,9 +109,8 @@ pub struct ClusterView {
     pub epoch: u64,
     /// All nodes.
     pub members: Vec<MemberView>,
-    /// The report of the responding node; absent if it supports only the first catalog format.
-    #[serde(default)]
-    pub info: Option<NodeInfo>,
+    /// The report of the responding node.
+    pub info: NodeInfo,
 }
 
 /// A change of the Raft membership.

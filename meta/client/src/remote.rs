@@ -135,7 +135,7 @@ impl RemoteMeta {
 
     async fn first_catalog(&self) -> Result<(), MetaError> {
         if let Some(cache) = &self.0.config.cache {
-            // An earlier version may have written it.
+            // It may have been copied here with wider permissions.
             crate::private_files::restrict(cache);
         }
         let path = format!("/v1/catalog?epoch={NO_EPOCH}&wait_ms=0&format={LATEST_FORMAT}");
@@ -408,7 +408,6 @@ impl RemoteMeta {
             let r = Renew {
                 incarnation: self.incarnation(),
                 epoch: self.0.reached.load(Ordering::Acquire),
-                format: LATEST_FORMAT,
             };
             let sent = Instant::now();
             let http = &self.0.http;
@@ -561,7 +560,6 @@ impl MetaService for RemoteMeta {
     fn confirmed_catalog(&self) -> BoxFuture<Result<Arc<Catalog>, MetaError>> {
         self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move {
-                // An older node ignores the parameter, and sends the whole state.
                 let state: serde_json::Value =
                     r.get("/v1/state?epoch_only=1", CALL_TIMEOUT).await?;
                 let epoch = state["catalog"]["epoch"].as_u64().unwrap_or(u64::MAX);

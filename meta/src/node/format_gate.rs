@@ -1,17 +1,12 @@
 //! The format gate: the leader writes a change of a higher catalog format to the log only once every node and
 //! proxy can read it. See `docs/decisions/upgrades.md`.
 
-use super::{ATTEMPT_TIMEOUT, MetaNode, RETRY_DELAY};
-use catalog::format::FIRST_FORMAT;
+use super::{ATTEMPT_TIMEOUT, MetaNode};
+use catalog::format::{NO_FORMAT, OLDEST_FORMAT};
 use catalog::{Change, ChangeResult, Proposal, Rejected};
 use meta_client::MetaError;
 use meta_client::http::needs_upgrade;
 use openraft::error::{ClientWriteError, RaftError};
-use std::time::Duration;
-use supervisor::Backoff;
-
-/// How long a new leader waits for the first heartbeat of a proxy, which carries its format.
-const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_300);
 
 /// The outcome of one attempt to write a proposal to the log.
 pub(super) enum WriteAttempt {
@@ -26,13 +21,18 @@ pub(super) enum WriteAttempt {
 impl MetaNode {
     /// Returns the format of the applied catalog.
     pub(crate) fn catalog_format(&self) -> u32 {
-        self.0.machine.with_state(|s| s.catalog.current_format())
+        self.0.machine.with_state(|s| s.catalog.format)
     }
 
     /// Writes a proposal to the log, if this node is the leader and the format gate lets it pass.
     pub(super) async fn write(&self, proposal: &Proposal) -> Result<WriteAttempt, MetaError> {
         let format = proposal.change.format();
-        if format <= self.catalog_format() {
+        let unchecked = match proposal.change {
+            Change::Import(_) => self.catalog_format(),
+            // A new cluster starts in the oldest format, without waiting for a node that is down.
+            _ => self.catalog_format().max(OLDEST_FORMAT),
+        };
+        if format <= unchecked {
             let _registering = match proposal.change {
                 Change::Register(_) => Some(self.0.registrations.read().await),
                 _ => None,
@@ -47,14 +47,10 @@ impl MetaNode {
         if matches!(dry_run, ChangeResult::Rejected(_)) {
             return Ok(WriteAttempt::Done(dry_run));
         }
-        let (mut older, ()) = tokio::join!(self.older_nodes(format), self.heartbeats(format));
+        let mut older = self.older_nodes(format).await;
         // An older proxy must not register between the check and the write.
         let _no_registrations = self.0.registrations.write().await;
-        let proxies = self.older_proxies(format).into_iter();
-        older.extend(proxies.map(|(name, reported)| match reported {
-            Some(own) => format!("proxy {name} supports only format {own}"),
-            None => format!("proxy {name} has not reported its format yet"),
-        }));
+        older.extend(self.older_proxies(format));
         if !older.is_empty() {
             let refusal = needs_upgrade(format, &older.join(", and "));
             return Ok(WriteAttempt::Done(refusal));
@@ -92,28 +88,18 @@ impl MetaNode {
         older.collect()
     }
 
-    /// Returns the proxies that are not known to support `format`: the name, and the format in the last
-    /// heartbeat. A registration that passed through an older node has lost its format; a heartbeat has not.
-    fn older_proxies(&self, format: u32) -> Vec<(String, Option<u32>)> {
+    /// Describes the registered proxies that do not support `format`.
+    fn older_proxies(&self, format: u32) -> Vec<String> {
         // The only proxy of an embedded node is this process.
         if self.0.http.is_none() {
             return Vec::new();
         }
         let registered = self.0.machine.with_state(|s| s.incarnations.clone());
-        let leases = self.leases();
-        let older = registered.into_iter().filter_map(|(incarnation, proxy)| {
-            let reported = leases.format(incarnation);
-            let supported = proxy.format.max(reported.unwrap_or(FIRST_FORMAT));
-            (supported < format).then_some((proxy.name, reported))
-        });
-        older.collect()
-    }
-
-    /// Waits briefly for the proxies whose format is in doubt to send a heartbeat.
-    async fn heartbeats(&self, format: u32) {
-        let mut retries = Backoff::fixed(RETRY_DELAY).within(HEARTBEAT_TIMEOUT);
-        let is_waiting = || self.older_proxies(format).iter().any(|p| p.1.is_none());
-        while is_waiting() && retries.wait().await {}
+        registered
+            .values()
+            .filter(|proxy| proxy.format < format)
+            .map(|proxy| format!("proxy {} supports only format {}", proxy.name, proxy.format))
+            .collect()
     }
 
     /// Fails if the node at `address` has another id than `id`, or may be unable to read the catalog.
@@ -135,7 +121,7 @@ impl MetaNode {
                 Ok(())
             }
             Err(refused @ MetaError::Rejected(_)) => Err(refused),
-            Err(_) if format == FIRST_FORMAT => Ok(()),
+            Err(_) if format == NO_FORMAT => Ok(()),
             Err(error) => Err(MetaError::Unavailable(format!(
                 "cannot read the version of node {id}: {error}"
             ))),

@@ -5,7 +5,7 @@ use super::MetaNode;
 use crate::disk::{Disk, DiskResult, Durable};
 use crate::raft::log_store::{blocking, decode, encode};
 use catalog::Rejected;
-use catalog::format::{FIRST_FORMAT, LATEST_FORMAT};
+use catalog::format::LATEST_FORMAT;
 use meta_client::http::HttpError;
 use meta_client::{ClusterView, MetaError, NodeInfo};
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ impl MetaNode {
         // The certificates in the process of an embedded node are those of its proxy.
         let served = self.0.http.as_ref().map(|_| tls::certificate_expiry());
         NodeInfo {
-            version: Some(env!("CARGO_PKG_VERSION").to_string()),
+            version: env!("CARGO_PKG_VERSION").to_string(),
             format: LATEST_FORMAT,
             certificate_expires_ms: served.and_then(|files| files.into_values().min()),
         }
@@ -65,11 +65,7 @@ impl MetaNode {
             let why = format!("the node at {address} has the id {}, not {id}", view.node);
             return Err(Rejected::Invalid(why).into());
         }
-        Ok(view.info.unwrap_or(NodeInfo {
-            version: None,
-            format: FIRST_FORMAT,
-            certificate_expires_ms: None,
-        }))
+        Ok(view.info)
     }
 
     /// Records reports, and stores them if any has changed.

@@ -3,7 +3,7 @@
 use super::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
 use crate::encoding::{seal, seal_as, unseal};
-use catalog::format::FIRST_FORMAT;
+use catalog::format::OLDEST_FORMAT;
 use openraft::StorageIOError;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, ErrorSubject, ErrorVerb, LogState, OptionalSend, RaftLogReader};
@@ -49,7 +49,7 @@ pub(super) fn encode_as<T: Serialize>(name: &str, value: &T, format: u32) -> Dis
 fn encode_entry(entry: &LogEntry) -> DiskResult<Vec<u8>> {
     let format = match &entry.payload {
         openraft::EntryPayload::Normal(proposal) => proposal.change.format(),
-        _ => FIRST_FORMAT,
+        _ => OLDEST_FORMAT,
     };
     encode_as("log entry", entry, format)
 }

@@ -250,8 +250,8 @@ fn check(state: &State) {
             && !bob.on_database("shop").has(Privilege::Insert)
     );
     assert!(
-        !bob.may_use("old"),
-        "the grant was dropped with its database"
+        bob.on_database("old").has(Privilege::Create),
+        "a grant outlives its database"
     );
     let running: Vec<_> = state
         .incarnations
@@ -315,10 +315,27 @@ async fn log_snapshot_and_cache_match_the_fixture() {
     let crc = crc32fast::hash(json.as_bytes()).to_le_bytes();
     std::fs::write(
         &file,
-        [&b"SWCACHE2"[..], &crc[..], json.as_bytes()].concat(),
+        [&b"SWCACHE7"[..], &crc[..], json.as_bytes()].concat(),
     )
     .unwrap();
     assert_eq!(meta_client::cache::read(&file).unwrap(), state.catalog);
+}
+
+#[test]
+fn a_catalog_of_another_format_is_refused() {
+    let mut state: Value = serde_json::from_str(&text("state.json")).unwrap();
+    for (format, why) in [
+        (None, "is older than format"),
+        (
+            Some(catalog::format::OLDEST_FORMAT - 1),
+            "is older than format",
+        ),
+        (Some(catalog::format::LATEST_FORMAT + 1), "upgrade it"),
+    ] {
+        state["catalog"]["format"] = json!(format);
+        let error = serde_json::from_str::<State>(&state.to_string()).unwrap_err();
+        assert!(error.to_string().contains(why), "{error}");
+    }
 }
 
 #[test]

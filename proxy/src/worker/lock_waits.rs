@@ -170,7 +170,7 @@ impl LockWaits {
             number: *number,
             session: w.session,
             changed: w.changed,
-            age_ms: Some(w.started.elapsed().as_millis() as u64),
+            age_ms: w.started.elapsed().as_millis() as u64,
             connections: w.branches.iter().map(connection).collect(),
         };
         list.iter().map(contender).collect()

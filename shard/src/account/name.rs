@@ -11,8 +11,8 @@ const DDL_FLAG: char = 's';
 const DEFINER_FLAG: char = 'v';
 /// Name flag that precedes the privileges on all databases, a bit mask in upper-case hexadecimal.
 const EVERYWHERE_FLAG: char = 'g';
-/// The flags that earlier versions have instead; their proxies run beside this one during an upgrade.
-const GROUP_FLAGS: [(char, &str); 3] = [('r', "read"), ('w', "write"), ('d', "ddl")];
+/// Name flag for all privileges on all databases, instead of the bit mask.
+const ALL_FLAG: &str = "rwd";
 
 /// Identifies an account of a process: the internal one, or one shared by users with equal privileges.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -102,15 +102,8 @@ impl AccountName {
         let n: u32 = set.strip_suffix(letters)?.parse().ok()?;
         let everywhere = match letters.split_once(EVERYWHERE_FLAG) {
             Some((_, mask)) => PrivilegeSet::from_bits(u64::from_str_radix(mask, 16).ok()?),
-            None if letters.ends_with("rwd") => PrivilegeSet::OF_DATABASES,
-            None => {
-                let groups = GROUP_FLAGS
-                    .iter()
-                    .filter(|(flag, _)| letters.contains(*flag));
-                groups
-                    .filter_map(|(_, group)| group.parse().ok())
-                    .fold(PrivilegeSet::default(), PrivilegeSet::with)
-            }
+            None if letters.ends_with(ALL_FLAG) => PrivilegeSet::OF_DATABASES,
+            None => PrivilegeSet::default(),
         };
         let rows = AccountId(n << 2);
         Some(Self {
@@ -140,13 +133,10 @@ impl std::fmt::Display for AccountName {
         if self.everywhere.is_empty() {
             return Ok(());
         }
-        // Earlier versions grant on a new database by these flags, which a superuser's account needs at once.
-        let groups = if self.everywhere == PrivilegeSet::OF_DATABASES {
-            "rwd".to_string()
-        } else {
-            format!("{EVERYWHERE_FLAG}{:X}", self.everywhere.bits())
-        };
-        f.write_str(&groups)
+        if self.everywhere == PrivilegeSet::OF_DATABASES {
+            return f.write_str(ALL_FLAG);
+        }
+        write!(f, "{EVERYWHERE_FLAG}{:X}", self.everywhere.bits())
     }
 }
 

@@ -7,10 +7,6 @@ use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The fingerprint that versions without authenticated manifests stored for the key of this test.
-const EARLIER_FINGERPRINT: &str =
-    "f70302eec110313f86e1791c373b685f96a94ccfed366638b1eb702ee24a890f";
-
 /// A cluster with a backup in an encrypted repository.
 struct Victim {
     cluster: Standalone,
@@ -85,9 +81,9 @@ fn altered_manifests_and_downgrades_are_rejected() {
     let file = Path::new(&victim.location).join("repository.json");
     let identity: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     let cluster = &identity["cluster"];
-    let earlier = json!({"format": 1, "cluster": cluster, "key": EARLIER_FINGERPRINT});
+    let downgraded = json!({"format": 1, "cluster": cluster, "key": identity["key"]});
     for (forged, why) in [
-        (&earlier, "cannot be decoded"),
+        (&downgraded, "a format that this version cannot read"),
         (
             &json!({"format": 1, "cluster": cluster, "key": null}),
             "have been replaced",
@@ -111,24 +107,4 @@ fn altered_manifests_and_downgrades_are_rejected() {
             .1
             .contains("not authenticated without --key-file")
     );
-
-    victim.location += "-earlier";
-    fs::create_dir(&victim.location).unwrap();
-    fs::write(
-        format!("{}/repository.json", victim.location),
-        earlier.to_string(),
-    )
-    .unwrap();
-    victim.back_up();
-    for (code, text) in [
-        victim.cluster.try_ctl(&["backup", "verify"]),
-        victim.cluster.try_ctl(&["backup", "list"]),
-        restore(
-            &victim.location,
-            &[],
-            &["--key-file", &victim.key, "--dry-run"],
-        ),
-    ] {
-        assert!(code == 0 && text.contains("not authenticated"), "{text}");
-    }
 }

@@ -1,17 +1,14 @@
 //! The format gate: a change of a new catalog format waits for all metadata nodes and proxies. The tests
-//! imitate an older version by sending its messages, which have no format.
+//! imitate an older version by sending its messages, and raise the format of an empty catalog by an import.
 
 use crate::harness::binaries::SHARDWRIGHT;
-use crate::harness::cluster::{Cluster, connect};
 use crate::harness::meta_node::MetaNodes;
 use crate::harness::wait::{DEADLINE, eventually};
-use crate::operation::shardctl;
-use catalog::format::LATEST_FORMAT;
+use catalog::format::{LATEST_FORMAT, OLDEST_FORMAT};
 use catalog::{Change, ChangeResult, Fence, State};
-use meta_client::http::{Http, HttpError};
+use meta_client::http::HttpError;
 use meta_client::request::proposal;
 use meta_client::{ClusterView, MemberChange};
-use mysql_async::prelude::Queryable;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -25,7 +22,8 @@ fn new_format() -> Change {
 }
 
 fn old_registration() -> Change {
-    let registration = json!({"name": "old", "address": "127.0.0.1:3306", "version": "0.0.1"});
+    let registration =
+        json!({"name": "old", "address": "127.0.0.1:3306", "version": "0.0.1", "format": 1});
     Change::Register(serde_json::from_value(registration).unwrap())
 }
 
@@ -63,16 +61,17 @@ async fn change_members(nodes: &MetaNodes, change: MemberChange) -> Result<Value
         .await
 }
 
-/// Imitates node 2 of an older version: it reports no format, and knows no other path.
+/// Imitates node 2 of an older version: it reports format 1, and knows no other path.
 async fn serve_old_node(listener: TcpListener) {
     while let Ok((mut socket, _)) = listener.accept().await {
         tokio::spawn(async move {
             let mut request = [0; 4096];
             let _ = socket.read(&mut request).await;
             let (status, body) = match &request {
-                r if r.starts_with(b"GET /v1/cluster") => {
-                    (200, r#"{"node":2,"term":0,"epoch":0,"members":[]}"#)
-                }
+                r if r.starts_with(b"GET /v1/cluster") => (
+                    200,
+                    r#"{"node":2,"term":0,"epoch":0,"members":[],"info":{"version":"0","format":1}}"#,
+                ),
                 // Raft would retry an error at once.
                 r if r.starts_with(b"POST /raft") => return std::future::pending().await,
                 _ => (404, ""),
@@ -85,38 +84,6 @@ async fn serve_old_node(listener: TcpListener) {
     }
 }
 
-/// Checks that DDL works while the gate refuses combined job steps. The cluster must have one metadata node,
-/// and must not have run DDL yet.
-pub(super) async fn check_ddl_beside_an_old_proxy(cluster: &Cluster) {
-    let read = |file: &str| std::fs::read_to_string(cluster.dir.join(file)).unwrap();
-    let http = Http::new(read("token").trim(), None).unwrap();
-    let at = format!("127.0.0.1:{}", read("meta/n1/port").trim());
-    let apply = async |change: Change| {
-        let proposed = proposal("test", change, None).unwrap();
-        http.submit(&at, &proposed, false, DEADLINE).await.unwrap()
-    };
-    let incarnation = apply(old_registration()).await.incarnation().unwrap();
-    // This epoch passes every barrier.
-    let heartbeat = json!({"incarnation": incarnation, "epoch": 1_000});
-    let renewed = http.post::<_, Value>(&at, "/v1/renew", &heartbeat, DEADLINE);
-    renewed.await.unwrap();
-    let catalog_format = || shardctl::json(cluster, &["version"])["catalog_format"].as_u64();
-    let before = catalog_format();
-
-    let mut c = connect(cluster.port).await;
-    for sql in [
-        "CREATE DATABASE gated",
-        "CREATE TABLE gated.t (id INT PRIMARY KEY) SHARD BY HASH (id)",
-    ] {
-        c.query_drop(sql).await.unwrap();
-    }
-    assert_eq!(catalog_format(), before);
-
-    apply(Change::Fence(Fence::new(incarnation, "test"))).await;
-    c.query_drop("DROP TABLE gated.t").await.unwrap();
-    assert!(catalog_format() > before);
-}
-
 #[tokio::test]
 async fn an_old_proxy_blocks_the_new_format_and_is_refused_afterwards() {
     let mut nodes = MetaNodes::new(1, false);
@@ -126,9 +93,6 @@ async fn an_old_proxy_blocks_the_new_format_and_is_refused_afterwards() {
     let at = nodes.address(1);
     let registered = submit(&nodes, 1, old_registration()).await;
     let incarnation = registered.incarnation().unwrap();
-    let heartbeat = json!({"incarnation": incarnation, "epoch": 0});
-    let renewed = http.post::<_, Value>(at, "/v1/renew", &heartbeat, DEADLINE);
-    renewed.await.unwrap();
     let refused = submit(&nodes, 1, new_format()).await;
     assert_rejected(refused, "proxy old supports only format 1");
 
@@ -138,8 +102,10 @@ async fn an_old_proxy_blocks_the_new_format_and_is_refused_afterwards() {
     let refused = submit(&nodes, 1, old_registration()).await;
     assert_rejected(refused, "supports only format 1");
     let path = "/v1/catalog?epoch=99&wait_ms=0";
-    let old: Value = http.get(at, path, DEADLINE).await.unwrap();
-    assert_eq!(old, json!({}));
+    let old_path = format!("{path}&format=1");
+    let old: Result<Value, _> = http.get(at, &old_path, DEADLINE).await;
+    let refusal = old.unwrap_err().to_string();
+    assert!(refusal.contains("supports only format 1"), "{refusal}");
     let path = format!("{path}&format={LATEST_FORMAT}");
     let new: Value = http.get(at, &path, DEADLINE).await.unwrap();
     assert_eq!(new["catalog"]["format"], LATEST_FORMAT);
@@ -209,5 +175,5 @@ fn compatibility_reports_the_formats_of_the_build() {
     assert_eq!(report["version"], env!("CARGO_PKG_VERSION"));
     assert!(report["build"].is_string(), "{report}");
     assert_eq!(report["format"], LATEST_FORMAT);
-    assert_eq!(report["oldest_format"], 1);
+    assert_eq!(report["oldest_format"], OLDEST_FORMAT);
 }

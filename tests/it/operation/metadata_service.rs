@@ -115,7 +115,6 @@ async fn ddl_reaches_all_proxies_before_it_returns() {
     let cluster = Cluster::start("two", 2, &["--meta", "1"]);
     // Timeouts grow on a busy machine, and a silent proxy must stay registered until they expire.
     cluster.set("fence_after_ms", "3600000");
-    super::catalog_format::check_ddl_beside_an_old_proxy(&cluster).await;
     let node = std::fs::read_to_string(cluster.dir.join("meta/n1/port")).unwrap();
     let own = TestDir::new("second");
     let more = format!(

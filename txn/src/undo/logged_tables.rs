@@ -47,9 +47,7 @@ impl LoggedTables {
                 continue;
             };
             match table_metadata::read(conn, &table).await? {
-                Some(Ok(undo)) if table_metadata::fits(conn, &undo, &comment).await? => {
-                    found.tables.push(undo)
-                }
+                Some(Ok(undo)) if undo.has_shape(&comment) => found.tables.push(undo),
                 _ => found.changed.push((name, table)),
             }
         }

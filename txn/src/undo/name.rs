@@ -69,11 +69,6 @@ pub fn before_images(table: &TableName) -> String {
     )
 }
 
-/// Returns the qualified name of the lock table that earlier versions gave a table.
-pub(super) fn old_lock_table(table: &TableName) -> String {
-    format!("{SCHEMA}.guard_{:016x}", table_hash(table))
-}
-
 pub(super) fn trigger(table: &TableName, kind: &str) -> String {
     format!("{PREFIX}{kind}_{:016x}", table_hash(table))
 }

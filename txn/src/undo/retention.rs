@@ -68,8 +68,7 @@ pub(super) async fn is_fresh(
     Ok(conn.run(&sql).await?.number() == Some(1))
 }
 
-/// Extends the expiry time of every undo log that has not expired, and removes their tables from `tables`,
-/// except those that have the triggers of an earlier version.
+/// Extends the expiry time of every undo log that has not expired, and removes their tables from `tables`.
 pub async fn renew_all(
     conn: &mut ServerConn,
     retention: Duration,
@@ -83,10 +82,7 @@ pub async fn renew_all(
     );
     conn.run_write(&renew).await?;
     let retained = retained(conn, "TRUE").await?;
-    let outdated = BTreeSet::from_iter(system_tables(conn, "guard").await?);
-    tables.retain(|t| {
-        !retained.contains(&undo_table(t)) || outdated.contains(&name::old_lock_table(t))
-    });
+    tables.retain(|table| !retained.contains(&undo_table(table)));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use super::existing_triggers::{self, ExistingTrigger};
 use super::lock_bypass::LockBypass;
 use super::lock_records::has_moved_parents;
 use super::name::{self, DEFINER, LOCK_TABLE, PROVISIONAL, SCHEMA, undo_table};
-use super::queries::{system_table_comment, texts};
+use super::queries::system_table_comment;
 use super::quiescence::has_provisional_changes;
 use super::setup_lock::{Patience, locked};
 use super::triggers::UndoTrigger;
@@ -178,7 +178,7 @@ async fn survey(
     let existing = ExistingTrigger::read(conn, hosts).await?;
     let log = match system_table_comment(conn, &undo.name()).await? {
         None => LogTable::Absent,
-        Some(comment) if table_metadata::fits(conn, &undo, &comment).await? => LogTable::Fits,
+        Some(comment) if undo.has_shape(&comment) => LogTable::Fits,
         Some(_) => LogTable::Outdated,
     };
     Ok(Ok(Survey {
@@ -255,11 +255,6 @@ async fn create(
     // Drop the old triggers last: others rely on them until the new ones exist.
     for trigger in found.obsolete() {
         existing_triggers::remove(conn, &trigger.on, &trigger.name).await?;
-    }
-    let old_lock_table = name::old_lock_table(table);
-    if found.log == LogTable::Fits && system_table_comment(conn, &old_lock_table).await?.is_some() {
-        conn.run_write(&format!("DROP TABLE IF EXISTS {old_lock_table}"))
-            .await?;
     }
     if found.undo.accepts_cascades() {
         conn.run_write(&format!("GRANT DELETE ON {} TO {DEFINER}", table.quoted()))
@@ -398,13 +393,5 @@ pub async fn row_bytes(conn: &mut ServerConn, table: &TableName) -> Result<u64, 
 
 /// Returns true if undo logs have ever been set up on the shard.
 pub async fn has_undo_tables(conn: &mut ServerConn) -> Result<bool, ShardError> {
-    if system_table_comment(conn, LOCK_TABLE).await?.is_some() {
-        return Ok(true);
-    }
-    // Earlier versions had no shared lock table.
-    let sql = format!(
-        "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = '{SCHEMA}' \
-         AND TABLE_NAME LIKE 'undo\\_%' LIMIT 1"
-    );
-    Ok(!texts(conn, &sql).await?.is_empty())
+    Ok(system_table_comment(conn, LOCK_TABLE).await?.is_some())
 }

@@ -3,7 +3,7 @@
 use super::cascade_graph::CascadeGraph;
 use super::queries::texts;
 use super::table::{UndoMetadata, has_delete_trigger};
-use super::{NotUndoable, UndoTable, column, name};
+use super::{NotUndoable, UndoTable};
 use catalog::TableName;
 use catalog::definition::Action;
 use schema::child_keys;
@@ -37,24 +37,6 @@ pub(super) async fn read(
     }
     metadata.foreign_keys = child_keys::read_if_referenced(conn, table).await?;
     Ok(Some(UndoTable::of(table, &info.definition, &metadata)))
-}
-
-/// Returns true if the existing undo table, which has this comment, can hold the table's rows.
-pub(super) async fn fits(
-    conn: &mut ServerConn,
-    undo: &UndoTable,
-    comment: &str,
-) -> Result<bool, ShardError> {
-    if undo.has_shape(comment) || undo.definition.triggers.is_empty() {
-        return Ok(undo.has_shape(comment));
-    }
-    // Earlier versions hashed the user's triggers into the shape too.
-    let log = TableName::new(name::SCHEMA, &undo.name()[name::SCHEMA.len() + 1..]);
-    let columns = schema::read::columns_of(conn, &log).await?;
-    let logged = columns.iter().skip(name::SYSTEM_COLUMNS.len());
-    Ok(logged
-        .map(column::log_definition)
-        .eq(undo.columns.iter().map(column::log_definition)))
 }
 
 /// SQL condition for a table in information_schema.

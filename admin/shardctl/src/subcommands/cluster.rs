@@ -76,7 +76,7 @@ fn show_cluster(format: Format, view: &ClusterView) -> CliResult {
             m.address.clone(),
             m.role.to_string(),
             or_dash(&m.log_index),
-            or_dash(&m.info.as_ref().and_then(|i| i.version.clone())),
+            or_dash(&m.info.as_ref().map(|i| i.version.clone())),
             or_dash(&m.info.as_ref().map(|i| i.format)),
         ]
     };

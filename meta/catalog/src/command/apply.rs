@@ -15,9 +15,7 @@ impl Catalog {
         let mut next = self.clone();
         next.epoch += 1;
         next.change(command)?;
-        if command.format() > crate::format::FIRST_FORMAT {
-            next.format = next.format.max(command.format());
-        }
+        next.format = next.format.max(command.format());
         if command.may_start_index_jobs() {
             next.start_index_jobs();
         }
@@ -96,13 +94,8 @@ impl Catalog {
             Command::SetDefinitions { tables } => {
                 tables.iter().try_for_each(|t| self.set_definition(t))?
             }
-            Command::CreateUser { .. }
-            | Command::SetPassword { .. }
-            | Command::SetReadPreference { .. }
-            | Command::DropUser { .. }
-            | Command::Grant { .. }
-            | Command::Accounts(_)
-            | Command::Revoke { .. } => self.change_users(command)?,
+            Command::Accounts(changes) => self.change_accounts(changes)?,
+            Command::SetReadPreference { name, reads } => self.user_mut(name)?.reads = *reads,
             Command::Administrator(command) => self.change_administrators(command)?,
             Command::PutTrafficRule(rule) => self.put_traffic_rule(rule)?,
             Command::DropTrafficRule { number } => self.drop_traffic_rule(*number)?,
@@ -112,20 +105,6 @@ impl Catalog {
             Command::SetGlobals { values } => self.set_globals(values)?,
             Command::PutSilence(silence) => self.put_silence(silence)?,
             Command::DropSilence { number } => self.drop_silence(*number)?,
-        }
-        Ok(())
-    }
-
-    fn change_users(&mut self, command: &Command) -> Result<(), Rejected> {
-        match command {
-            Command::SetReadPreference { name, reads } => self.user_mut(name)?.reads = *reads,
-            Command::Accounts(changes) => {
-                for change in changes {
-                    self.change_account(change)
-                        .map_err(|why| change.rejected(why))?;
-                }
-            }
-            _ => self.change_first_format_user(command)?,
         }
         Ok(())
     }
@@ -305,14 +284,14 @@ impl Catalog {
                     default_shard: *default_shard,
                 };
                 self.databases.insert(name.clone(), database);
-                self.drop_grants(name);
+                self.drop_virtual_grants(name);
             }
             Effect::DropDatabase(name) => {
                 self.databases.remove(name);
                 self.drop_routines(|id| id.name.database == *name);
                 self.tables_mut().retain(|t, _| t.database != *name);
                 // Sharding rules are retained, because install scripts often begin with DROP DATABASE.
-                self.drop_grants(name);
+                self.drop_virtual_grants(name);
             }
             Effect::Nothing => {}
         }

@@ -44,7 +44,7 @@ pub enum LeaderStep {
 }
 
 impl LeaderStep {
-    /// Returns true for a step that is refused during a rolling upgrade, and that nothing may wait for.
+    /// Returns true for a step that nothing may wait for if the catalog refuses it.
     pub fn is_optional(&self) -> bool {
         matches!(
             self,

@@ -83,7 +83,6 @@ fn a_reverted_row_move_invalidates_older_snapshots() {
         ..spread_spec(&c)
     };
     let c = c.apply(&Command::StartReshard(spec)).unwrap();
-    assert_eq!(c.current_format(), 3);
     let c = step(&c, driver, ReshardStep::StartBuffering).unwrap();
     assert!(
         step(&c, driver, ReshardStep::StopBuffering)

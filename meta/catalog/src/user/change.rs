@@ -1,7 +1,8 @@
 //! Changes to users, roles and their privileges.
 
 use super::{
-    GrantLevel, Grants, LoginOption, Privilege, PrivilegeSet, User, UserName, Verifiers, check_name,
+    GrantLevel, Grants, LoginOption, Privilege, PrivilegeSet, User, UserName, VIRTUAL_DATABASE,
+    Verifiers, check_name,
 };
 use crate::{Catalog, Rejected};
 use serde::{Deserialize, Serialize};
@@ -140,8 +141,6 @@ impl Catalog {
             .users_mut()
             .remove(&key)
             .ok_or(AccountRefusal::Missing)?;
-        user.privileges = user.grants();
-        user.groups.clear();
         match &change.action {
             AccountAction::Drop => {
                 for other in self.users_mut().values_mut() {
@@ -158,6 +157,34 @@ impl Catalog {
                 changed
             }
         }
+    }
+
+    pub(crate) fn change_accounts(&mut self, changes: &[AccountChange]) -> Result<(), Rejected> {
+        for change in changes {
+            self.change_account(change)
+                .map_err(|why| change.rejected(why))?;
+        }
+        Ok(())
+    }
+
+    /// Grants outlive their database, but must not carry over between the virtual database and a real one of
+    /// that name.
+    pub(crate) fn drop_virtual_grants(&mut self, database: &str) {
+        if database != VIRTUAL_DATABASE {
+            return;
+        }
+        for user in self.users_mut().values_mut() {
+            let others = user
+                .privileges
+                .iter()
+                .filter(|(level, _)| level.database() != Some(database));
+            user.privileges = others.collect();
+        }
+    }
+
+    pub(crate) fn user_mut(&mut self, name: &str) -> Result<&mut User, Rejected> {
+        let missing = || Rejected::Missing(format!("user {name}"));
+        self.users_mut().get_mut(name).ok_or_else(missing)
     }
 
     fn insert_account(&mut self, account: &UserName, mut user: User) -> Result<(), AccountRefusal> {

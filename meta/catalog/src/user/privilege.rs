@@ -199,7 +199,7 @@ impl PrivilegeSet {
     }
 
     /// Returns the privileges of the shorthands `read`, `write`, `ddl` and `admin`.
-    pub(super) fn of_shorthand(word: &str) -> Option<Self> {
+    fn of_shorthand(word: &str) -> Option<Self> {
         Some(match word {
             "read" => Self::of(&[Select, ShowView]),
             "write" => Self::of(&[

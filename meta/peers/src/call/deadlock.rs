@@ -16,9 +16,8 @@ pub struct Contender {
     pub session: u32,
     /// Rows that the transaction had changed when the statement started.
     pub changed: u64,
-    /// For how long the statement has run, in milliseconds; `None` from an older proxy.
-    #[serde(default)]
-    pub age_ms: Option<u64>,
+    /// For how long the statement has run, in milliseconds.
+    pub age_ms: u64,
     /// The transaction's connections.
     pub connections: Vec<BranchConnection>,
 }

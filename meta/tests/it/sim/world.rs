@@ -189,7 +189,7 @@ impl World {
                 peer: None,
                 number: 0,
                 resharding_worker: false,
-                format: 0,
+                format: catalog::format::LATEST_FORMAT,
             }),
             1 => Change::LeaseIds {
                 table: TableId(1),
@@ -230,7 +230,6 @@ impl World {
                 // Renew the newest incarnation, so that some proxies stay registered for a while.
                 if let Some(incarnation) = state.incarnations.keys().next_back() {
                     let renew = Renew {
-                        format: 0,
                         incarnation: *incarnation,
                         epoch: state.catalog.epoch,
                     };

@@ -4,22 +4,29 @@
 //! A shard whose response is lost with the queue stays marked as sent, which a retry resolves.
 
 use super::progress::ActiveJob;
-use super::registration::is_invalid;
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
 use catalog::{Catalog, Command, ShardProgress};
+use errors::{Cause, MetadataError};
 use std::sync::Arc;
+
+/// Returns true if the metadata service has rejected a command as invalid.
+fn is_invalid(error: &ExecError) -> bool {
+    let is_it =
+        |cause: &Cause| matches!(cause, Cause::Metadata(MetadataError::InvalidChange { .. }));
+    matches!(error, ExecError::Error(e) if is_it(e.cause()))
+}
 
 impl DdlExecutor<'_> {
     /// Proposes a catalog change, after the queued progress. This worker uses the new catalog at once; others
     /// follow asynchronously.
     pub(crate) async fn propose(&mut self, command: Command) -> Result<Arc<Catalog>, ExecError> {
         let queued = std::mem::take(&mut self.queued_progress);
-        if !queued.is_empty() && self.combines_steps {
+        if !queued.is_empty() {
             let steps = queued.iter().chain([&command]).cloned().collect();
             match self.propose_alone(Command::JobSteps(steps)).await {
-                // During an upgrade, some processes may not know this command yet.
-                Err(error) if is_invalid(&error) => self.combines_steps = false,
+                // The progress must be recorded even if the command is invalid.
+                Err(error) if is_invalid(&error) => {}
                 result => return result,
             }
         }

@@ -3,16 +3,9 @@
 use crate::ddl::DdlExecutor;
 use crate::session::ExecError;
 use catalog::{Catalog, Command, JobId, NewJob, NewJobKind, Rejected, ShardId, TableName};
-use errors::{Cause, DdlError, MetadataError};
+use errors::DdlError;
 use meta_client::MetaError;
 use std::sync::Arc;
-
-/// Returns true if the metadata service has rejected a command as invalid.
-pub(super) fn is_invalid(error: &ExecError) -> bool {
-    let is_it =
-        |cause: &Cause| matches!(cause, Cause::Metadata(MetadataError::InvalidChange { .. }));
-    matches!(error, ExecError::Error(e) if is_it(e.cause()))
-}
 
 impl DdlExecutor<'_> {
     /// Registers a job, with stages if it has `related` tables, and returns its id.
@@ -24,28 +17,19 @@ impl DdlExecutor<'_> {
         shards: &[ShardId],
         owner: u64,
     ) -> Result<JobId, ExecError> {
-        let plain = NewJob {
+        let job = NewJob {
             database: self.client.database.name().map(str::to_string),
             objects: objects.to_vec(),
             shards: shards.to_vec(),
-            kind: NewJobKind::Ddl(statement.to_string()),
+            kind: match related {
+                Some(related) => NewJobKind::Alter(statement.to_string(), related),
+                None => NewJobKind::Ddl(statement.to_string()),
+            },
             owner,
             origin: self.job_origin(statement),
         };
-        let staged = related.map(|related| NewJob {
-            kind: NewJobKind::Alter(statement.to_string(), related),
-            ..plain.clone()
-        });
         let own = (objects, shards.first());
-        let proposed = match staged {
-            Some(staged) => Some(self.propose_job(Command::StartJob(staged), own).await),
-            None => None,
-        };
-        let catalog = match proposed {
-            Some(done) if !done.as_ref().is_err_and(is_invalid) => done?,
-            // During an upgrade, some processes may not know stages yet.
-            _ => self.propose_job(Command::StartJob(plain), own).await?,
-        };
+        let catalog = self.propose_job(Command::StartJob(job), own).await?;
         // The catalog may have advanced since, so identify the job by its objects, not by its id.
         let ours = catalog.jobs.values().find(|j| j.objects == objects);
         Ok(ours.ok_or(DdlError::JobCancelled)?.id)

@@ -94,7 +94,6 @@ async fn obstacle(client: &Client, proxy: &ProxyView) -> Result<Option<String>, 
     if let Some(counters) = replies.find(|p| {
         p.incarnation == proxy.incarnation || (p.incarnation == 0 && p.proxy == proxy.name)
     }) {
-        // Older versions do not report whether they have received the command.
         if counters.counts.get("draining") == Some(&0) {
             return Ok(Some("still accepts clients".to_string()));
         }
