@@ -84,8 +84,8 @@ refused: DELETE FROM a USING t JOIN large a ON a.t_id = t.id
 SELECT * FROM t ORDER BY id
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY t_id, n
--- DO runs on a single shard only
-DO (SELECT v FROM t WHERE id = 1)
+-- DO cannot read sharded tables
+refused: DO (SELECT v FROM t WHERE id = 1)
 refused: DO (SELECT COUNT(*) FROM t)
 refused: DO(SELECT v FROM t WHERE id = 1), (SELECT MAX(w) FROM o)
 -- CHECKSUM TABLE on a nonexistent table

@@ -1,7 +1,6 @@
 //! Plans cross-shard reads as trees of operators (docs/decisions/cross-shard-queries.md).
 
 pub mod broadcast;
-pub(crate) mod do_statement;
 pub mod gather;
 mod join_advice;
 pub mod lookup_join;

@@ -158,17 +158,13 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans a cross-shard statement that is neither a query nor DML. Only EXPLAIN and DO are supported.
+    /// Plans a cross-shard statement that is neither a query nor DML. Only EXPLAIN is supported.
     fn other(self, statement: &Statement, common: &CommonPlacement) -> Result<Plan, Refusal> {
         match (statement, common) {
             (
                 Statement::Explain(at),
                 CommonPlacement::Sharded(_) | CommonPlacement::DifferentShards(..),
             ) if !self.flags.analyzes_dml => Ok(Plan::Local(Box::new(Local::ExplainOnShard(*at)))),
-            (Statement::Do, _) => {
-                let refusal = other_statement(statement, common);
-                self.do_statement(refusal.clone()).ok_or(refusal)
-            }
             _ => Err(other_statement(statement, common)),
         }
     }

@@ -1,4 +1,4 @@
-//! Cross-shard views read by an UPDATE, DELETE or DO. A single server locks the underlying rows and reads
+//! Cross-shard views read by an UPDATE or DELETE. A single server locks the underlying rows and reads
 //! their latest versions. A locking clause does that only for a view that is merged into the SELECT; for any
 //! other view a shard would return the transaction's snapshot. Those views are therefore materialized on the
 //! gather shard.
@@ -21,9 +21,8 @@ impl Planner<'_> {
 
     pub(super) fn locks_through_views(self) -> bool {
         let mut tables = self.names.tables.iter();
-        self.has_verb(b"DO")
-            || (self.has_verb(b"UPDATE") || self.has_verb(b"DELETE"))
-                && tables.any(|t| views::is_cross_shard_view(self.ctx.catalog, t))
+        (self.has_verb(b"UPDATE") || self.has_verb(b"DELETE"))
+            && tables.any(|t| views::is_cross_shard_view(self.ctx.catalog, t))
     }
 
     /// True for a view that is materialized from its gathered base tables instead of being fetched from the
