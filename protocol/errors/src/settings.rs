@@ -25,10 +25,6 @@ area! {
     CompletionType = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "completion_type must be NO_CHAIN; use COMMIT AND CHAIN, or start each transaction explicitly";
 
-    /// SET LAST_INSERT_ID and SET IDENTITY require an integer.
-    WrongType { variable: String } = ER_WRONG_TYPE_FOR_VAR, Mistake, No:
-        "Incorrect argument type to variable '{variable}'";
-
     /// The proxy cannot read this variable back from the server, and an expression could evaluate differently
     /// on each connection.
     IntegerOnly { variable: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
