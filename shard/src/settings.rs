@@ -189,14 +189,6 @@ impl Settings {
         Some(rest)
     }
 
-    /// Iterates over the user variables.
-    pub fn user_variables(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.values
-            .iter()
-            .filter(|(k, _)| k.starts_with('@'))
-            .map(|(k, v)| (&k[..], &v[..]))
-    }
-
     /// Returns the settings without user variables, for statements that use none.
     pub fn without_user_variables(&self) -> Settings {
         let plain = |k: &str| !k.starts_with('@') && !Self::is_client_variable(k);

@@ -89,11 +89,6 @@ impl PrimaryTerm {
         }
     }
 
-    /// True if the connections lead to a replica of this term's primary.
-    pub fn is_replica(&self) -> bool {
-        self.is_replica
-    }
-
     /// The term's number in the catalog.
     pub fn number(&self) -> u16 {
         self.number
