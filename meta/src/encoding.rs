@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The lowest format version that this release reads.
-const FORMAT: u32 = 5;
+const FORMAT: u32 = version_of(OLDEST_FORMAT);
 /// The highest format version that this release reads.
 const FORMAT_MAX: u32 = version_of(LATEST_FORMAT);
 const HEADER_LEN: usize = 12;
@@ -19,7 +19,7 @@ const HEADER_LEN: usize = 12;
 /// The format version grows with the catalog format, so that a release refuses the log entries and snapshots
 /// that it would misread.
 const fn version_of(catalog_format: u32) -> u32 {
-    FORMAT + catalog_format - 1
+    catalog_format + 4
 }
 
 /// An error decoding a stored value.

@@ -19,7 +19,7 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 /// The format version of the fixtures.
-const FIXTURE_FORMAT: u32 = 5;
+const FIXTURE_FORMAT: u32 = 10;
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -349,10 +349,7 @@ fn proposals_serialize_as_in_the_fixture() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_refuses_files_of_another_format_version() {
-    for format in [
-        FIXTURE_FORMAT - 1,
-        FIXTURE_FORMAT + catalog::format::LATEST_FORMAT,
-    ] {
+    for format in [FIXTURE_FORMAT - 1, FIXTURE_FORMAT + 1] {
         let data_dir = TempDir::new("other-format");
         restore(&data_dir.0, format, None);
         let started = MetaNode::embedded(&data_dir.0).await;

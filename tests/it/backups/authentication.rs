@@ -55,7 +55,7 @@ impl Victim {
 fn altered_manifests_and_downgrades_are_rejected() {
     let server = BareServer::start("authenticated");
     let cluster = Standalone::start(&[server.port], &[]);
-    let mut victim = Victim {
+    let victim = Victim {
         location: cluster.dir.join("backups").display().to_string(),
         key: secret_file(&cluster.dir, "key", &"11".repeat(32)),
         cluster,
