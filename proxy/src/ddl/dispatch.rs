@@ -19,6 +19,7 @@ use errors::number::{
 };
 use errors::{ClientError, DdlError, WriteError};
 use router::Plan;
+use router::analyze::program::Program;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::analyze::unknown_call::stored_calls;
 use router::plan::Pin;
@@ -270,11 +271,7 @@ async fn temporary_table(session: &mut Session, table: &CreateTable, run: Run<'_
     let database = session.client.database.name();
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
     let owner = default_shard(session, run.catalog)?;
-    router::analyze::stored_locks::check_temporary(
-        run.catalog,
-        database,
-        (run.text, &run.lexed.tokens),
-    )?;
+    Program::new(run.text, &run.lexed.tokens).check_temporary_locks(run.catalog, database)?;
     match names.common_placement() {
         CommonPlacement::NoTables | CommonPlacement::Reference => {}
         CommonPlacement::OneShard(shard) if shard == owner => {}

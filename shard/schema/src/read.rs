@@ -1,9 +1,9 @@
 //! Reads table definitions from information_schema. A whole database takes as many queries as one table.
 
 use crate::column::{self, DefaultFormat};
-use crate::trigger;
 use catalog::TableName;
 use catalog::definition::{Action, Column, ForeignKey, TableDefinition, UniqueKey};
+use router::analyze::trigger;
 use shard::{EngineCommand, ServerConn, ShardError};
 use sql::literal::quote_string;
 use sql::{Flavor, LexMode};
@@ -380,7 +380,8 @@ async fn triggers(
                 row.text(1),
                 event,
                 &router::parse::trigger_guard::strip(&row.text(4)),
-                (flavor, mode_of(&row.text(6))),
+                flavor,
+                mode_of(&row.text(6)),
             );
             if let Some(analysis) = &mut read.analysis {
                 analysis.definer = row.text(5);

@@ -11,8 +11,7 @@ use catalog::{Capability, Catalog, ShardId};
 use errors::AvailabilityError;
 use errors::number::ER_SP_DOES_NOT_EXIST;
 use futures_util::future::join_all;
-use router::analyze::routine::{calls, changes, has_dynamic_sql};
-use router::analyze::stored_locks::may_lock;
+use router::analyze::program::{Program, calls_of};
 use shard::account::{Definer, ManagementConn, lock_name};
 use shard::{ConnClass, Login, ServerConn, ShardDirectory, ShardError, ShardHandle};
 use sql::cursor::Cursor;
@@ -90,18 +89,20 @@ impl StoredObject {
 
     /// True if the definition may modify a table or view named `table`, or lock it FOR UPDATE.
     pub fn may_modify_or_lock(&self, table: &str, flavor: Flavor) -> bool {
-        self.may_satisfy(flavor, |text, lexed| {
-            changes(text, &lexed.tokens, table) || may_lock(text, &lexed.tokens, table)
+        self.may_satisfy(flavor, |program| {
+            program.may_modify(table) || program.may_lock(table)
         })
     }
 
     /// Applies `test` to the tokenized definition; true if that cannot be read.
-    fn may_satisfy(&self, flavor: Flavor, test: impl FnOnce(&[u8], &Lexed) -> bool) -> bool {
+    fn may_satisfy(&self, flavor: Flavor, test: impl FnOnce(Program<'_>) -> bool) -> bool {
         // The checks skip the first token.
         let text = self.definition.as_ref().map(|d| format!("; {d}"));
         text.is_none_or(|text| {
             let lexed = Lexed::new(text.as_bytes(), self.mode, flavor);
-            lexed.ok().is_none_or(|lexed| test(text.as_bytes(), &lexed))
+            lexed
+                .ok()
+                .is_none_or(|lexed| test(Program::new(text.as_bytes(), &lexed.tokens)))
         })
     }
 }
@@ -175,9 +176,9 @@ impl<'a> RoutineSync<'a> {
         let flavor = self.flavor(shard).await?;
         let mut found = search(self.conn(shard).await?, &id.name.table, &scope).await?;
         found.retain(|object| {
-            object.may_satisfy(flavor, |text, lexed| {
+            object.may_satisfy(flavor, |program| {
                 let database = Some(object.name.database.as_str());
-                let all = calls(text, &lexed.tokens, database, flavor, object.mode);
+                let all = program.calls(database, flavor, object.mode);
                 all.iter().any(|call| call.may_name(id))
             })
         });
@@ -195,7 +196,7 @@ impl<'a> RoutineSync<'a> {
         let mut found = search(self.conn(shard).await?, "execute", &scope).await?;
         found.retain(|object| {
             (object.kind == "procedure" && object.name.database == database)
-                && object.may_satisfy(flavor, |text, lexed| has_dynamic_sql(text, &lexed.tokens))
+                && object.may_satisfy(flavor, |program| program.has_dynamic_sql())
         });
         Ok(found)
     }
@@ -335,10 +336,7 @@ pub fn privileges_of(definer: &Definer) -> DefinerPrivileges {
 
 /// The routines that a definition may call.
 pub fn callees(id: &RoutineId, definition: &RoutineDefinition, flavor: Flavor) -> Vec<RoutineId> {
-    let text = definition.create.as_bytes();
-    let mode = LexMode::from_sql_mode(&definition.sql_mode);
-    let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
-    let all = calls(text, &tokens, Some(&id.name.database), flavor, mode);
+    let all = calls_of(id, definition, flavor);
     all.into_iter().map(|call| call.id).collect()
 }
 

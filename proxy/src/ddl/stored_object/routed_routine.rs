@@ -11,9 +11,8 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::routine::{RoutineDefinition, RoutineId, StoredRoutine};
 use catalog::{Capability, Catalog, Command, ShardId, TableName};
 use errors::DdlError;
-use router::analyze::routine::{
-    RoutineObstacle, calls, has_dynamic_sql, is_called, kind_of, routing,
-};
+use router::analyze::program::{Program, is_called};
+use router::analyze::routine::{RoutineObstacle, routing};
 use router::analyze::table_references::referenced_tables;
 use schema::routine::{RoutineSync, callees, lock, privileges_of};
 use sql::cursor::Cursor;
@@ -37,15 +36,16 @@ pub(super) fn catalog_id(
         .database
         .as_deref()
         .or(session.client.database.name())?;
-    let id = RoutineId::new(kind_of(text, tokens)?.0, database, &name.name);
-    let called = calls(text, tokens, Some(database), flavor, mode);
+    let program = Program::new(text, tokens);
+    let id = RoutineId::new(program.routine_kind()?.0, database, &name.name);
+    let called = program.calls(Some(database), flavor, mode);
     // A resharding job may have searched for the routines of its tables already.
     let is_moving = catalog
         .check_not_resharding(&[TableName::new(database, "")])
         .is_err();
     let is_needed = !is_local
         || is_moving
-        || has_dynamic_sql(text, tokens)
+        || program.has_dynamic_sql()
         || called.iter().any(|call| call.routine(catalog).is_some())
         || is_called(catalog, flavor, &id);
     let creates = Cursor::new(text, tokens, mode).is_word("CREATE");

@@ -14,6 +14,7 @@ use catalog::job::Effect;
 use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
 use errors::number::{ER_SP_ALREADY_EXISTS, ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST};
 use errors::{ClientError, DdlError};
+use router::analyze::program::Program;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::check_routine;
 use sql::ObjectName;
@@ -26,8 +27,8 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
     if let Some(done) = trigger::run(session, name, run).await {
         return done;
     }
-    if let Some(text) = router::analyze::routine::with_temporary_drops(run.text, &run.lexed.tokens)
-    {
+    let program = Program::new(run.text, &run.lexed.tokens);
+    if let Some(text) = program.with_temporary_drops() {
         let planned = PlannedText::new(session, run.catalog, &text)?;
         return Box::pin(self::run(session, name, planned.in_place_of(run))).await;
     }
@@ -42,8 +43,7 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
     let is_reference = |t: &&Arc<Table>| t.placement == Placement::Reference;
     let mut reference_tables = names.tables.iter().filter(is_reference);
     // The routine would change only its own shard's copy of the reference table.
-    let changes_copy = reference_tables
-        .any(|t| router::analyze::routine::changes(run.text, &run.lexed.tokens, &t.name.table));
+    let changes_copy = reference_tables.any(|t| program.may_modify(&t.name.table));
     let is_local = common == CommonPlacement::NoTables
         || common == CommonPlacement::OneShard(default_shard) && !changes_copy;
     let routed = routed_routine::catalog_id(session, name, is_local, run);
@@ -52,7 +52,7 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
         return Err(DdlError::CrossShardRoutine { routine }.into());
     }
     check_routine(run.text, &run.lexed.tokens)?;
-    router::analyze::stored_locks::check(run.catalog, database, (run.text, &run.lexed.tokens))?;
+    program.check_locks(run.catalog, database)?;
     // The routine would be created on a shard that is being removed.
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;

@@ -9,7 +9,7 @@ use catalog::routine::RoutineKind;
 use catalog::{Capability, ShardId};
 use errors::number::ER_SP_DOES_NOT_EXIST;
 use futures_util::future::join_all;
-use router::analyze::routine::kind_of;
+use router::analyze::program::Program;
 use router::parse::tokens::is_word;
 use router::plan::ddl::text::SchemaObject;
 use shard::ShardError;
@@ -30,7 +30,7 @@ enum RoutineOperation {
 fn verb(run: Run<'_>) -> Option<(RoutineOperation, SchemaObject)> {
     let tokens = &run.lexed.tokens;
     let is = |i: usize, w: &[u8]| tokens.get(i).is_some_and(|t| is_word(run.text, *t, w));
-    let (routine, kind) = kind_of(run.text, tokens)?;
+    let (routine, kind) = Program::new(run.text, tokens).routine_kind()?;
     let routine = match routine {
         RoutineKind::Function => SchemaObject::Function,
         RoutineKind::Procedure => SchemaObject::Procedure,

@@ -8,10 +8,11 @@ use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Capability, Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
 use futures_util::future::join_all;
+use router::analyze::trigger;
 use router::plan::ddl::check::check_routine;
 use router::plan::ddl::text::SchemaObject;
 use router::plan::engine_limits::TableFeature;
-use schema::{global_index, side_effects, trigger};
+use schema::{global_index, side_effects};
 use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
 use sql::ident::quote_qualified;
@@ -98,8 +99,8 @@ fn validate(
     if !body.is_ascii() && mode.non_ascii != NonAscii::Utf8 {
         return Err(NameError::IdentifierNotUtf8.into());
     }
-    let with = (session.worker.flavor.get(), mode);
-    let read = trigger::read(name, head.event.clone(), &body, with);
+    let flavor = session.worker.flavor.get();
+    let read = trigger::read(name, head.event.clone(), &body, flavor, mode);
     let of = (&**run.catalog, &table.name);
     let checked = side_effects::check_trigger(of, &table.placement, &table.definition, &read);
     let checked = checked.and_then(|()| global_index::check_trigger(run.catalog, table, &read));

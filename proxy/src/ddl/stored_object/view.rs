@@ -12,6 +12,7 @@ use catalog::{
 use errors::{DdlError, ErrorClass, NameError};
 use futures_util::future::join_all;
 use meta_client::MetaError;
+use router::analyze::program::Program;
 use router::analyze::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
 use router::analyze::views;
 use router::plan::ddl::steps;
@@ -158,7 +159,7 @@ impl DdlExecutor<'_> {
         if of_connection || flags.session_values {
             return Err(DdlError::SessionFunctionInView.into());
         }
-        router::analyze::stored_locks::check(&catalog, database, (run.text, tokens))?;
+        Program::new(run.text, tokens).check_locks(&catalog, database)?;
         // A resharding job has placed only the views that existed when it started.
         let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();
         let checked = catalog.check_not_resharding(&tables);

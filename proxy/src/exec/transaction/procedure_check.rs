@@ -4,13 +4,12 @@
 //! procedure's definition is therefore read from its server and checked.
 
 use crate::session::{ExecError, Session};
-use catalog::ShardId;
+use catalog::{ShardId, TableName};
 use errors::TransactionError;
 use router::Refusal;
-use router::analyze::routine::{called, may_end_transaction};
+use router::analyze::program::Program;
 use shard::ShardError;
-use sql::ident::quote_qualified;
-use sql::{LexMode, Lexed, Token};
+use sql::{LexMode, Lexed, ObjectName, Token};
 use std::collections::BTreeSet;
 
 /// Maximum number of procedures inspected, including indirect calls.
@@ -25,29 +24,20 @@ pub(crate) async fn check(
     if !session.branches.others_open(shard) {
         return Ok(());
     }
-    if may_end_transaction(text, tokens) {
+    let statement = Program::new(text, tokens);
+    if statement.may_end_transaction() {
         return Err(may_end_error("the statement".to_string()));
     }
-    let current = session
-        .client
-        .database
-        .name()
-        .unwrap_or_default()
-        .to_string();
-    let in_database = |database: &str, calls: Vec<(Option<String>, String)>| {
-        let qualify =
-            |(d, name): (Option<String>, String)| (d.unwrap_or(database.to_string()), name);
-        calls.into_iter().map(qualify).collect::<Vec<_>>()
-    };
-    let mut pending = in_database(&current, called(text, tokens));
+    let current = session.client.database.name().unwrap_or_default();
+    let mut pending = called(statement, current);
     let mut seen = BTreeSet::new();
     let worker = session.worker.clone();
     let mut conn = None;
-    while let Some((database, name)) = pending.pop() {
-        if !seen.insert((database.clone(), name.clone())) {
+    while let Some(name) = pending.pop() {
+        if !seen.insert(name.clone()) {
             continue;
         }
-        let routine = quote_qualified(&database, &name);
+        let routine = name.quoted();
         if seen.len() > CALLED_MAX {
             return Err(may_end_error(routine));
         }
@@ -64,15 +54,20 @@ pub(crate) async fn check(
         };
         let lexed = Lexed::new(body.as_bytes(), LexMode::default(), worker.flavor.get());
         let lexed = lexed.map_err(Refusal::syntax)?;
-        if may_end_transaction(body.as_bytes(), &lexed.tokens) {
+        let program = Program::new(body.as_bytes(), &lexed.tokens);
+        if program.may_end_transaction() {
             return Err(may_end_error(routine));
         }
-        pending.extend(in_database(
-            &database,
-            called(body.as_bytes(), &lexed.tokens),
-        ));
+        pending.extend(called(program, &name.database));
     }
     Ok(())
+}
+
+/// The procedures that a program of `database` calls.
+fn called(program: Program<'_>, database: &str) -> Vec<TableName> {
+    let qualify =
+        |name: ObjectName| TableName::new(name.database.as_deref().unwrap_or(database), name.name);
+    program.procedures().into_iter().map(qualify).collect()
 }
 
 fn may_end_error(routine: String) -> ExecError {

@@ -5,26 +5,20 @@
 //! become outdated.
 
 use crate::analyze::context::PlanContext;
-use crate::analyze::routine::body::RoutineBody;
-use crate::analyze::routine::calls::{RoutineCall, calls};
-use crate::analyze::routine::declaration::{Parameter, kind_of, parameters};
+use crate::analyze::program::{Parameter, Program, ProgramBody, RoutineCall};
 use crate::analyze::routine::obstacle::RoutineObstacle;
 use crate::analyze::routine::table_access::{AccessKind, RoutineScope, TableAccess};
-use crate::analyze::stored_locks;
 use crate::analyze::table_references::referenced_tables;
 use crate::analyze::views::{is_cross_shard_view, needs_gather};
 use crate::parse::statement_flags::StatementFlags;
 use catalog::routine::{DefinerPrivileges, RoutineDefinition, RoutineId, StoredRoutine};
 use catalog::{Capability, Catalog, KeyType, Placement, ShardId, Table, TableName};
-use sql::cursor::Cursor;
-use sql::{Flavor, LexMode, Lexed, Token, TokenKind};
+use sql::{Flavor, LexMode, Lexed};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Maximum depth of nested calls.
 const DEPTH_MAX: usize = 32;
-/// Parts of the names of the variables on which the undo log depends.
-const UNDO_VARIABLES: [&str; 3] = ["shardwright", "unique_checks", "foreign_key_checks"];
 
 /// What a routine does, together with the routines that it calls.
 #[derive(Debug, Clone, Default)]
@@ -144,38 +138,43 @@ impl Proof<'_> {
             .map_err(unsupported)?
             .tokens;
         let refused = |error| unsupported(crate::Refusal::from(error));
-        super::check(text, tokens).map_err(refused)?;
-        stored_locks::check(ctx.catalog, ctx.database, (text, tokens)).map_err(refused)?;
-        let (parameters, start) = parameters(text, tokens)
+        let program = Program::new(text, tokens);
+        program.check().map_err(refused)?;
+        program
+            .check_locks(ctx.catalog, ctx.database)
+            .map_err(refused)?;
+        let (parameters, start) = program
+            .parameters()
             .or(ctx.mode.oracle_grammar.then(Default::default))
             .ok_or_else(|| unsupported("its parameter list is not understood"))?;
-        let start = Cursor::new(text, tokens, ctx.mode).at(start);
-        let body = RoutineBody::of(start);
+        let code = program.tail(start);
+        let body = ProgramBody::of(code, &parameters);
         let scope = RoutineScope {
             ctx,
             text,
             parameters: &parameters,
             body: &body,
         };
-        let mut out = RoutineRouting::of_tokens(ctx, text, tokens);
+        let mut out = RoutineRouting::of_program(ctx, program);
         out.routines.insert(id.clone());
         out.parameters.clone_from(&parameters);
-        out.may_change_session = body.may_change_session(text, tokens);
+        out.may_change_session = program.has_user_variables()
+            || body.has_other_table_statements
+            || !body.sets_own_variables();
         if out.is_dynamic {
-            check_confined(ctx, definition, start)?;
+            check_confined(ctx, definition, code)?;
         }
         for statement in &body.statements {
-            for access in scope.accesses(&tokens[statement.clone()])? {
+            for access in scope.accesses(&code.tokens[statement.clone()])? {
                 out.add_access(self.catalog, access, &definition.database_collation)?;
             }
         }
         let mut passed_out = Vec::new();
-        for call in calls(text, start.rest(), ctx.database, ctx.flavor, ctx.mode) {
+        for call in code.calls(ctx.database, ctx.flavor, ctx.mode) {
             let Some(callee) = self.callee(&call)? else {
                 continue;
             };
-            let passed =
-                |at: usize| scope.parameter(&start.rest()[call.arguments.get(at)?.clone()]);
+            let passed = |at: usize| scope.parameter(&code.tokens[call.arguments.get(at)?.clone()]);
             let outputs = callee
                 .parameters
                 .iter()
@@ -207,15 +206,6 @@ impl Proof<'_> {
     }
 }
 
-/// True if a body may set a variable on which the undo log depends.
-pub(super) fn may_bypass_undo(text: &[u8], body: &[Token]) -> bool {
-    body.iter().any(|t| {
-        let word = String::from_utf8_lossy(&text[t.range()]).to_lowercase();
-        let may_be_name = t.kind == TokenKind::UserVar && !word.is_ascii();
-        may_be_name || UNDO_VARIABLES.iter().any(|name| word.contains(name))
-    })
-}
-
 impl RoutineRouting {
     /// True if the routine is correct only if the proxy checks each call.
     pub fn needs_proxy(&self) -> bool {
@@ -223,15 +213,17 @@ impl RoutineRouting {
     }
 
     /// The properties that follow from the words of a definition.
-    fn of_tokens(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) -> Self {
+    fn of_program(ctx: PlanContext<'_>, program: Program<'_>) -> Self {
+        let Program { text, tokens } = program;
         let flags = StatementFlags::of(text, tokens);
-        let c = Cursor::new(text, tokens, ctx.mode);
-        let has = |words: &[&str]| (0..tokens.len()).any(|at| c.at(at).eat_all(words));
-        let is_dynamic = super::has_dynamic_sql(text, tokens);
+        let is_dynamic = program.has_dynamic_sql();
         let names = referenced_tables(ctx.catalog, ctx.database, text, tokens);
         let features = [
             (is_dynamic, "PREPARE or EXECUTE"),
-            (has(&["TEMPORARY", "TABLE"]), "temporary tables"),
+            (
+                program.has_phrase(&["TEMPORARY", "TABLE"]),
+                "temporary tables",
+            ),
             (flags.sequences, "sequences"),
             (flags.named_locks, "named locks"),
             (flags.into_file, "files"),
@@ -239,11 +231,11 @@ impl RoutineRouting {
             (ctx.mode.oracle_grammar, "sql_mode ORACLE"),
         ];
         // The host of a definer account is named after the product.
-        let body = kind_of(text, tokens).map_or(0, |(_, at)| at);
+        let routine = program.without_definer();
         Self {
             is_dynamic,
-            may_end_transaction: super::may_end_transaction(text, tokens),
-            may_bypass_undo: may_bypass_undo(text, &tokens[body..]),
+            may_end_transaction: program.may_end_transaction(),
+            may_bypass_undo: routine.may_bypass_undo(),
             default_shard_feature: features.iter().find(|(is_used, _)| *is_used).map(|f| f.1),
             ..Self::default()
         }
@@ -349,7 +341,7 @@ impl RoutineRouting {
     /// that other routines may assign.
     fn check_unchanged(
         &self,
-        body: &RoutineBody,
+        body: &ProgramBody,
         passed_out: &[usize],
     ) -> Result<(), RoutineObstacle> {
         let is_changed = |a: &&KeyArgument| {
@@ -407,12 +399,11 @@ fn is_only_on(catalog: &Catalog, table: &Table, shard: Option<ShardId>) -> bool 
 fn check_confined(
     ctx: PlanContext<'_>,
     definition: &RoutineDefinition,
-    start: Cursor<'_>,
+    code: Program<'_>,
 ) -> Result<(), RoutineObstacle> {
     let catalog = ctx.catalog;
-    let is_invoker = |at: usize| start.at(start.index + at).eat_all(&["SECURITY", "INVOKER"]);
     if definition.privileges == DefinerPrivileges::Unknown
-        || (0..start.rest().len()).any(is_invoker)
+        || code.has_phrase(&["SECURITY", "INVOKER"])
     {
         return Err(RoutineObstacle::DynamicSql("any table".to_string()));
     }
@@ -441,12 +432,13 @@ fn check_confined(
             .unwrap_or_default()
             .tokens;
         let database = Some(routine.id.name.database.as_str());
-        let called = calls(text, &tokens, database, ctx.flavor, mode);
+        let program = Program::new(text, &tokens);
+        let called = program.calls(database, ctx.flavor, mode);
         let mut called = called.iter().filter_map(|call| call.routine(catalog));
         let tables = referenced_tables(catalog, database, text, &tokens).tables;
         tables.iter().any(is_elsewhere)
             || called.any(|r| !may_access(&r.id.name.database))
-            || other.privileges != definition.privileges && super::has_dynamic_sql(text, &tokens)
+            || other.privileges != definition.privileges && program.has_dynamic_sql()
     };
     let mut routines = catalog
         .routines

@@ -5,8 +5,9 @@
 use crate::analyze::Analysis;
 use crate::analyze::context::PlanContext;
 use crate::analyze::dml::changed_instances;
-use crate::analyze::routine::body::{RoutineBody, into_list, starts_statement, statement_end};
-use crate::analyze::routine::declaration::Parameter;
+use crate::analyze::program::{
+    Parameter, Program, ProgramBody, into_list, starts_statement, statement_end,
+};
 use crate::analyze::routine::obstacle::RoutineObstacle;
 use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::parse::tokens::enclosing;
@@ -47,7 +48,7 @@ pub(super) struct RoutineScope<'a> {
     pub ctx: PlanContext<'a>,
     pub text: &'a [u8],
     pub parameters: &'a [Parameter],
-    pub body: &'a RoutineBody,
+    pub body: &'a ProgramBody,
 }
 
 type Accesses = Result<Vec<TableAccess>, RoutineObstacle>;
@@ -88,7 +89,7 @@ impl RoutineScope<'_> {
                 let why = format!("a statement on {} is not understood ({why})", table.name);
                 return Err(RoutineObstacle::Unsupported(why));
             }
-            let changes = super::changes(self.text, tokens, &table.name.table);
+            let changes = Program::new(self.text, tokens).may_modify(&table.name.table);
             Ok(TableAccess {
                 table: table.clone(),
                 kind: if changes {

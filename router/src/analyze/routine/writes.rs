@@ -1,11 +1,8 @@
 //! Finds the tables that a statement may modify through views, triggers and routines. The result may have too
 //! many tables. The catalog lacks most bodies, so the caller reads those that are asked for from a shard.
 
-use super::{called, changes, check, has_dynamic_sql, may_end_transaction};
 use crate::analyze::context::PlanContext;
-use crate::analyze::routine::calls::calls;
-use crate::analyze::routine::declaration::kind_of;
-use crate::analyze::routine::proof::may_bypass_undo;
+use crate::analyze::program::Program;
 use crate::analyze::stored_code::is_compound;
 use crate::analyze::table_references::referenced_tables;
 use crate::parse::trigger_guard;
@@ -18,8 +15,6 @@ use std::collections::BTreeSet;
 
 /// Maximum number of bodies to read for one statement.
 const PROGRAMS_MAX: usize = 100;
-/// The first words of statements that commit implicitly without being DDL.
-const MAINTENANCE: [&str; 4] = ["ANALYZE", "OPTIMIZE", "REPAIR", "FLUSH"];
 
 /// A stored program whose body a shard has.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,8 +53,8 @@ impl StoredWrites {
         let mut writes = Self::default();
         match statement {
             Statement::Other if is_compound(text, tokens) => {
-                writes.is_unknown = may_commit(text, tokens);
-                writes.add_body(ctx, text, tokens);
+                writes.is_unknown = Program::new(text, tokens).may_commit();
+                writes.add_body(ctx, Program::new(text, tokens));
             }
             Statement::Other | Statement::SqlExecute => writes.is_unknown = true,
             _ => writes.add_text(ctx, text, tokens, &|_| false),
@@ -106,12 +101,13 @@ impl StoredWrites {
         let mode = LexMode::from_sql_mode(sql_mode);
         let text = trigger_guard::strip_bytes(create.as_bytes());
         let tokens = Lexed::new(&text, mode, flavor).unwrap_or_default().tokens;
+        let code = Program::new(&text, &tokens);
         // The head names the definer and a trigger's event, which would pass for a variable and a statement.
         let start = match program {
             StoredProgram::Routine(id) => {
                 // Servers let neither functions nor triggers commit.
-                self.is_unknown |= id.kind == RoutineKind::Procedure && may_commit(&text, &tokens);
-                kind_of(&text, &tokens).map(|(_, at)| at)
+                self.is_unknown |= id.kind == RoutineKind::Procedure && code.may_commit();
+                code.routine_kind().map(|(_, at)| at)
             }
             StoredProgram::Trigger(_) => sql::ddl::trigger(Cursor::new(&text, &tokens, mode))
                 .map(|head| tokens.partition_point(|t| t.range().start < head.body)),
@@ -120,7 +116,7 @@ impl StoredWrites {
             program;
         let ctx = context(catalog, flavor, &name.database, mode);
         match start.filter(|_| !LexMode::has_bracket_quotes(sql_mode)) {
-            Some(start) => self.add_body(ctx, &text, &tokens[start..]),
+            Some(start) => self.add_body(ctx, code.tail(start)),
             None => self.is_unknown = true,
         }
     }
@@ -176,10 +172,10 @@ impl StoredWrites {
         self.add_text(ctx, text, &tokens, &|_| access != RowAccess::Reads);
     }
 
-    fn add_body(&mut self, ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) {
-        self.is_unknown |= may_bypass_undo(text, tokens);
-        self.may_delete |= has_word(text, tokens, &["DELETE", "REPLACE"]);
-        self.add_text(ctx, text, tokens, &|table| changes(text, tokens, table));
+    fn add_body(&mut self, ctx: PlanContext<'_>, body: Program<'_>) {
+        self.is_unknown |= body.may_bypass_undo();
+        self.may_delete |= body.has_any(&["DELETE", "REPLACE"]);
+        self.add_text(ctx, body.text, body.tokens, &|table| body.may_modify(table));
     }
 
     /// Adds the tables and routines that a text names. `is_written` takes the name of a table.
@@ -207,12 +203,13 @@ impl StoredWrites {
                 self.add_read(ctx.catalog, ctx.flavor, &table.name);
             }
         }
-        let found = calls(text, tokens, ctx.database, ctx.flavor, ctx.mode);
+        let program = Program::new(text, tokens);
+        let found = program.calls(ctx.database, ctx.flavor, ctx.mode);
         // A call into a package is either not found, or has the package for its database.
         let procedures = found
             .iter()
             .filter(|call| call.id.kind == RoutineKind::Procedure);
-        self.is_unknown |= procedures.count() < called(text, tokens).len();
+        self.is_unknown |= procedures.count() < program.procedures().len();
         for call in found {
             self.is_unknown |= !ctx.catalog.databases.contains_key(&call.id.name.database);
             self.add_program(StoredProgram::Routine(call.id));
@@ -233,17 +230,4 @@ fn context<'a>(
         mode,
         flavor,
     }
-}
-
-/// True if a procedure or compound statement may end the transaction, explicitly or not.
-fn may_commit(text: &[u8], tokens: &[Token]) -> bool {
-    may_end_transaction(text, tokens)
-        || has_dynamic_sql(text, tokens)
-        || check(text, tokens).is_err()
-        || has_word(text, tokens, &MAINTENANCE)
-}
-
-fn has_word(text: &[u8], tokens: &[Token], words: &[&str]) -> bool {
-    let c = Cursor::new(text, tokens, LexMode::default());
-    (0..tokens.len()).any(|at| words.iter().any(|word| c.is_word_at(at, word)))
 }

@@ -1,7 +1,7 @@
 //! Refuses definitions that each shard would evaluate differently.
 
 use crate::Refusal;
-use crate::analyze::routine;
+use crate::analyze::program::Program;
 use crate::parse::functions::{Effects, effects};
 use crate::parse::statement_flags::{StatementFlags, uses_sequences};
 use crate::parse::tokens::{is_any_word, is_word};
@@ -83,7 +83,7 @@ pub fn check_routine(text: &[u8], tokens: &[Token]) -> Result<(), Refusal> {
     if !is(0, b"CREATE") && !is(0, b"ALTER") {
         return Ok(());
     }
-    routine::check(text, tokens)?;
+    Program::new(text, tokens).check()?;
     if StatementFlags::of(text, tokens).named_locks {
         Err(DdlError::LockInRoutine.into())
     } else {

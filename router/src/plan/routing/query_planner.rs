@@ -5,9 +5,10 @@ use crate::analyze::block::BlockKind;
 use crate::analyze::calls::Call;
 use crate::analyze::information_schema::SchemaLookup;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
+use crate::analyze::program::Program;
 use crate::analyze::stored_code::is_compound;
 use crate::analyze::table_references::{CommonPlacement, ReferencedTables};
-use crate::analyze::{Analysis, dml, routine};
+use crate::analyze::{Analysis, dml};
 use crate::parse::is_used_lock::compared_ids;
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
 use crate::parse::tokens::has_word;
@@ -29,7 +30,7 @@ impl Planner<'_> {
         self.check_tables_exist()?;
         let view = changed_through(self, statement)?;
         if self.is_compound(statement) {
-            routine::check(self.text, self.tokens)?;
+            Program::new(self.text, self.tokens).check()?;
         }
         let common = self.names.common_placement();
         let body = body(self.text, self.tokens);
@@ -177,8 +178,8 @@ impl Planner<'_> {
                 .shard_of_sequences()
                 .map_or_else(|| self.default_shard(), Ok);
         }
-        let called = routine::called(self.text, self.tokens);
-        let database = called.first().and_then(|(database, _)| database.as_deref());
+        let called = Program::new(self.text, self.tokens).procedures();
+        let database = called.first().and_then(|name| name.database.as_deref());
         let shard = self
             .ctx
             .catalog

@@ -1,9 +1,9 @@
 //! Routes CALL, and queries that call stored functions, by the arguments that give the sharding key.
 
 use crate::Refusal;
+use crate::analyze::program::{Program, RoutineCall};
 use crate::analyze::routine::{
-    KeyArgument, RoutineCall, RoutineKey, RoutineObstacle, RoutineRouting, StoredWrites, calls,
-    kind_of, routing,
+    KeyArgument, RoutineKey, RoutineObstacle, RoutineRouting, StoredWrites, routing,
 };
 use crate::analyze::stored_code::views_call;
 use crate::analyze::unknown_call::stored_calls;
@@ -70,7 +70,7 @@ impl Planner<'_> {
             return (plan, effects);
         }
         let mut routed = Vec::new();
-        for call in calls(self.text, self.tokens, ctx.database, ctx.flavor, ctx.mode) {
+        for call in Program::new(self.text, self.tokens).calls(ctx.database, ctx.flavor, ctx.mode) {
             let Some(routine) = call.routine(ctx.catalog) else {
                 continue;
             };
@@ -121,7 +121,9 @@ impl Planner<'_> {
     fn may_call(self, statement: &Statement) -> bool {
         match statement {
             Statement::Ddl(ddl) => match &**ddl {
-                Ddl::Routine(_) => kind_of(self.text, self.tokens).is_none(),
+                Ddl::Routine(_) => Program::new(self.text, self.tokens)
+                    .routine_kind()
+                    .is_none(),
                 Ddl::CreateTable(table) => table.query.is_some(),
                 other => matches!(other, Ddl::CreateView { .. }),
             },

@@ -10,7 +10,7 @@ fn trigger(body: &str) -> Trigger {
 
 fn under(body: &str, mode: LexMode) -> Trigger {
     let flavor = Flavor::from_version("10.11.6-MariaDB");
-    read("g".into(), "BEFORE INSERT".into(), body, (flavor, mode))
+    read("g".into(), "BEFORE INSERT".into(), body, flavor, mode)
 }
 
 #[test]
@@ -29,6 +29,7 @@ fn bodies_that_only_change_rows_preserve_the_session() {
     for body in [
         "SET @last = NEW.id",
         "SET autocommit = 0",
+        "IF (SELECT v FROM t FOR UPDATE) THEN SET time_zone = '+05:00'; END IF",
         "SET NEW.v = 1, time_zone = '+05:00'",
         "SELECT MAX(id) FROM t INTO @z",
         "SELECT MAX(id) INTO n FROM t",
@@ -63,6 +64,7 @@ fn row_local_bodies_report_assigned_and_read_columns() {
             "set new.`a b` := 1, new.c = old.d collate utf8mb4_bin",
             of(&["a b", "c"], &[]),
         ),
+        ("SET NEW.v = IF(1, NEW.w = 2, 0)", of(&["v"], &["w"])),
         ("SET NEW.v = UUID()", of(&["v"], &[])),
         (
             "BEGIN DECLARE n, m DECIMAL(10,2) DEFAULT 0; IF NEW.a IN (1, 2) THEN SET n = 5; ELSE SET n = \

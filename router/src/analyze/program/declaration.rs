@@ -1,11 +1,12 @@
 //! The head of a CREATE PROCEDURE or CREATE FUNCTION statement: its parameters and their types.
 
+use super::Program;
 use catalog::KeyType;
 use catalog::column_type::TypeParts;
 use catalog::definition::Column;
 use catalog::routine::RoutineKind;
 use sql::cursor::Cursor;
-use sql::{LexMode, Op, Token, TokenKind};
+use sql::{Op, Token, TokenKind};
 use std::ops::Range;
 
 /// Keywords that name the other kinds of objects with a definer or a body.
@@ -13,26 +14,57 @@ const OTHER_OBJECTS: [&str; 6] = ["TRIGGER", "EVENT", "SEQUENCE", "PACKAGE", "VI
 /// The number of characters that a TEXT value holds in any character set.
 const TEXT_CHARS: u32 = 16_383;
 
-/// The kind of routine that a CREATE, ALTER or DROP statement is about, with the index of its keyword. `None`
-/// for other objects.
-pub fn kind_of(text: &[u8], tokens: &[Token]) -> Option<(RoutineKind, usize)> {
-    let c = Cursor::new(text, tokens, LexMode::default());
-    let kinds = [RoutineKind::Procedure, RoutineKind::Function];
-    // The word after `=` is the definer's name.
-    for at in (1..tokens.len()).filter(|at| !c.at(at - 1).is_op(Op::Eq)) {
-        if let Some(kind) = kinds.into_iter().find(|k| c.is_word_at(at, k.keyword())) {
-            return Some((kind, at));
+impl Program<'_> {
+    /// The kind of routine that a CREATE, ALTER or DROP statement is about, with the index of its keyword.
+    /// `None` for other objects.
+    pub fn routine_kind(self) -> Option<(RoutineKind, usize)> {
+        let c = self.at(0);
+        let kinds = [RoutineKind::Procedure, RoutineKind::Function];
+        // The word after `=` is the definer's name.
+        for at in (1..self.tokens.len()).filter(|at| !c.at(at - 1).is_op(Op::Eq)) {
+            if let Some(kind) = kinds.into_iter().find(|k| c.is_word_at(at, k.keyword())) {
+                return Some((kind, at));
+            }
+            if OTHER_OBJECTS.iter().any(|word| c.is_word_at(at, word)) {
+                break;
+            }
         }
-        if OTHER_OBJECTS.iter().any(|word| c.is_word_at(at, word)) {
-            break;
-        }
+        None
     }
-    None
+
+    /// The definition of a routine from its PROCEDURE or FUNCTION keyword on.
+    pub(crate) fn without_definer(self) -> Self {
+        self.tail(self.routine_kind().map_or(0, |(_, at)| at))
+    }
+
+    /// Parses the parameters, and returns them with the index of the token that follows their list.
+    pub(crate) fn parameters(self) -> Option<(Vec<Parameter>, usize)> {
+        let (_, keyword) = self.routine_kind()?;
+        let mut c = self.at(keyword + 1);
+        c.eat_all(&["IF", "NOT", "EXISTS"]);
+        c.object_name()?;
+        let (items, end) = list_items(c)?;
+        let parameter = |item: Range<usize>| {
+            let mut c = c.at(item.start);
+            let mode = c.eat_one(&["IN", "OUT", "INOUT"]);
+            let name = c.name()?;
+            let words = self.tokens.get(c.index..item.end)?.iter();
+            let words = words.filter(|t| !matches!(t.kind, TokenKind::Op(_)));
+            let word = |t: &Token| String::from_utf8_lossy(c.bytes(*t)).to_lowercase();
+            Some(Parameter {
+                name,
+                is_output: mode.is_some_and(|mode| mode != "IN"),
+                data_type: words.map(word).collect(),
+            })
+        };
+        let all: Option<Vec<_>> = items.into_iter().map(parameter).collect();
+        Some((all?, end))
+    }
 }
 
 /// A parameter of a routine.
 #[derive(Debug, Clone)]
-pub(super) struct Parameter {
+pub(crate) struct Parameter {
     pub name: String,
     /// OUT or INOUT.
     pub is_output: bool,
@@ -53,34 +85,10 @@ pub(super) fn list_items(mut cursor: Cursor<'_>) -> Option<(Vec<Range<usize>>, u
     Some((items, cursor.index))
 }
 
-/// Parses the parameters, and returns them with the index of the token that follows their list.
-pub(super) fn parameters(text: &[u8], tokens: &[Token]) -> Option<(Vec<Parameter>, usize)> {
-    let (_, keyword) = kind_of(text, tokens)?;
-    let mut c = Cursor::new(text, tokens, LexMode::default()).at(keyword + 1);
-    c.eat_all(&["IF", "NOT", "EXISTS"]);
-    c.object_name()?;
-    let (items, end) = list_items(c)?;
-    let parameter = |item: Range<usize>| {
-        let mut c = c.at(item.start);
-        let mode = c.eat_one(&["IN", "OUT", "INOUT"]);
-        let name = c.name()?;
-        let words = tokens.get(c.index..item.end)?.iter();
-        let words = words.filter(|t| !matches!(t.kind, TokenKind::Op(_)));
-        let word = |t: &Token| String::from_utf8_lossy(c.bytes(*t)).to_lowercase();
-        Some(Parameter {
-            name,
-            is_output: mode.is_some_and(|mode| mode != "IN"),
-            data_type: words.map(word).collect(),
-        })
-    };
-    let all: Option<Vec<_>> = items.into_iter().map(parameter).collect();
-    Some((all?, end))
-}
-
 impl Parameter {
     /// The type to which a server converts the argument, if it then compares with a sharding key column of
     /// type `key` as that column's own values do.
-    pub(super) fn key_type(&self, key: &KeyType, database_collation: &str) -> Option<KeyType> {
+    pub(crate) fn key_type(&self, key: &KeyType, database_collation: &str) -> Option<KeyType> {
         let (base, rest) = self.data_type.split_first()?;
         let numbers: Vec<u32> = rest.iter().map_while(|n| n.parse().ok()).collect();
         let options: Vec<&str> = rest

@@ -5,10 +5,9 @@
 //! - `UPDATE t SET .. WHERE ..` and `DELETE FROM t WHERE ..`
 //! - `SELECT .. [INTO variables] FROM t [WHERE ..]`
 
-use super::Body;
+use crate::analyze::program::{Program, starts_statement, statement_end};
 use catalog::definition::{RowAccess, TriggerStatement};
-use sql::ident::name_of;
-use sql::{Op, TokenKind};
+use sql::Op;
 use std::ops::Range;
 
 /// Keywords that never refer to a column, even if the table has one of that name.
@@ -24,7 +23,7 @@ const UNITS: &str = "MICROSECOND SECOND MINUTE HOUR DAY WEEK MONTH QUARTER YEAR"
 
 /// The statements of one trigger body.
 pub(super) struct Statements<'a> {
-    body: Body<'a>,
+    body: Program<'a>,
     locals: &'a [String],
     /// Each statement with its token range. A nested statement comes after the one that contains it.
     found: Vec<(Range<usize>, TriggerStatement)>,
@@ -34,18 +33,16 @@ pub(super) struct Statements<'a> {
 
 impl<'a> Statements<'a> {
     /// Parses the statements; `None` if one has an unsupported form.
-    pub(super) fn of(body: Body<'a>, locals: &'a [String]) -> Option<Self> {
+    pub(super) fn of(body: Program<'a>, locals: &'a [String]) -> Option<Self> {
         let mut all = Self {
             body,
             locals,
             found: Vec::new(),
             consumed: vec![false; body.tokens.len()],
         };
-        for (at, token) in body.tokens.iter().enumerate() {
-            let is_call = body.is_op(Some(at + 1), Op::LParen) && !body.is_word(*token, "SELECT");
-            let is_verb = body.is_one_of(*token, "INSERT REPLACE UPDATE DELETE SELECT");
-            if is_verb && !is_call && !all.consumed[at] && !body.is_op(at.checked_sub(1), Op::Dot) {
-                let tokens = at..all.end_of(at);
+        for at in 0..body.tokens.len() {
+            if starts_statement(body.at(at)) && !body.is(at, "WITH") && !all.consumed[at] {
+                let tokens = at..statement_end(body.at(at));
                 let rows = all.statement(tokens.clone())?;
                 all.found.push((tokens, rows));
             }
@@ -63,10 +60,10 @@ impl<'a> Statements<'a> {
         let body = self.body;
         let is_part = [Op::LParen, Op::Dot]
             .iter()
-            .any(|op| body.is_op(Some(at + 1), *op));
+            .any(|op| body.is_op(at + 1, *op));
         let name = self
             .name(at)
-            .filter(|_| !is_part && !body.is_one_of(body.tokens[at], RESERVED_KEYWORDS))?;
+            .filter(|_| !is_part && !body.is_listed(at, RESERVED_KEYWORDS))?;
         let (_, rows) = self
             .found
             .iter_mut()
@@ -155,8 +152,8 @@ impl<'a> Statements<'a> {
                 .map(|a| a.0)
                 .collect();
             for mut at in at..tokens.end {
-                let is_call = self.body.is_op(Some(at + 1), Op::LParen)
-                    && self.body.is_op(Some(at + 3), Op::RParen);
+                let is_call =
+                    self.body.is_op(at + 1, Op::LParen) && self.body.is_op(at + 3, Op::RParen);
                 let _ = is_call && self.eat(&mut at, "VALUES");
             }
         }
@@ -182,7 +179,7 @@ impl<'a> Statements<'a> {
         let each = self.list(tokens).into_iter().map(|one| {
             let name = self
                 .name(one.start)
-                .filter(|_| self.body.is_op(Some(one.start + 1), Op::Eq))?;
+                .filter(|_| self.body.is_op(one.start + 1, Op::Eq))?;
             self.consumed[one.start] = true;
             Some((name, one.start + 2..one.end))
         });
@@ -207,18 +204,15 @@ impl<'a> Statements<'a> {
             let token = body.tokens[*at];
             // In `INTERVAL a AND b DAY` the unit acts like a closing parenthesis.
             let is_one_value = body.tokens.get(at + 1).is_some_and(|t| t.is_literal())
-                && body
-                    .tokens
-                    .get(at + 2)
-                    .is_some_and(|t| body.is_one_of(*t, UNITS));
-            body.is_one_of(token, NON_CONJUNCTIVE)
-                || body.is_word(token, "INTERVAL") && !is_one_value
+                && body.is_listed(at + 2, UNITS);
+            body.is_listed(*at, NON_CONJUNCTIVE)
+                || body.is(*at, "INTERVAL") && !is_one_value
                 || matches!(&body.text[token.range()], b"||" | b"|" | b":=" | b"{")
         };
         if outer.iter().any(breaks_conjunction) {
             return Some(rows);
         }
-        let ands = outer.into_iter().filter(|at| body.is(Some(*at), "AND"));
+        let ands = outer.into_iter().filter(|at| body.is(*at, "AND"));
         for end in ands.chain([tokens.end]) {
             rows.equal.extend(self.equality(start..end));
             start = end + 1;
@@ -231,30 +225,26 @@ impl<'a> Statements<'a> {
         let start = tokens.start;
         let end = tokens.end;
         let (column, own) = match tokens.len() {
-            5 if self.body.is_op(Some(start + 1), Op::Eq) => (start, start + 2..end),
-            5 if self.body.is_op(Some(start + 3), Op::Eq) => (start + 4, start..start + 3),
+            5 if self.body.is_op(start + 1, Op::Eq) => (start, start + 2..end),
+            5 if self.body.is_op(start + 3, Op::Eq) => (start + 4, start..start + 3),
             _ => return None,
         };
         // A local variable or a keyword takes precedence over a column of the same name.
         let name = self.name(column).filter(|n| !self.locals.contains(n))?;
-        let is_word = self
-            .body
-            .is_one_of(self.body.tokens[column], super::keywords::VALUES);
+        let is_word = self.body.is_listed(column, super::keywords::VALUES);
         (!is_word).then_some((name, self.trigger_row_column(&own)?))
     }
 
     /// Returns the column name in `NEW.a` or `OLD.a`.
     fn trigger_row_column(&self, tokens: &Range<usize>) -> Option<String> {
         let is_row = tokens.len() == 3
-            && self
-                .body
-                .is_one_of(self.body.tokens[tokens.start], "NEW OLD")
-            && self.body.is_op(Some(tokens.start + 1), Op::Dot);
+            && self.body.is_listed(tokens.start, "NEW OLD")
+            && self.body.is_op(tokens.start + 1, Op::Dot);
         self.name(tokens.start + 2).filter(|_| is_row)
     }
 
     fn table(&mut self, at: &mut usize, access: RowAccess) -> Option<TriggerStatement> {
-        let table = name_of(self.body.text, *self.body.tokens.get(*at)?)?;
+        let table = self.body.at(*at).name()?;
         self.consumed[*at] = true;
         *at += 1;
         Some(TriggerStatement {
@@ -266,12 +256,12 @@ impl<'a> Statements<'a> {
 
     /// Column names are case-insensitive, which is only unambiguous for ASCII.
     fn name(&self, at: usize) -> Option<String> {
-        let name = name_of(self.body.text, *self.body.tokens.get(at)?)?;
+        let name = self.body.at(at).name()?;
         name.is_ascii().then(|| name.to_ascii_lowercase())
     }
 
     fn eat(&mut self, at: &mut usize, word: &str) -> bool {
-        let is_it = self.body.is(Some(*at), word);
+        let is_it = self.body.is(*at, word);
         if is_it {
             self.consumed[*at] = true;
             *at += 1;
@@ -279,28 +269,10 @@ impl<'a> Statements<'a> {
         is_it
     }
 
-    /// Returns the index of the next semicolon, or of the parenthesis that closes the enclosing group.
-    fn end_of(&self, start: usize) -> usize {
-        let mut depth = 0usize;
-        let tokens = self.body.tokens;
-        let end = (start..tokens.len()).find(|at| match tokens[*at].kind {
-            TokenKind::Op(Op::LParen) => {
-                depth += 1;
-                false
-            }
-            TokenKind::Op(Op::RParen) if depth > 0 => {
-                depth -= 1;
-                false
-            }
-            kind => matches!(kind, TokenKind::Op(Op::RParen | Op::Semicolon)),
-        });
-        end.unwrap_or(tokens.len())
-    }
-
     /// Returns the token range inside the parentheses that open at `at`.
     fn parentheses(&self, at: usize) -> Option<Range<usize>> {
-        let opens = self.body.is_op(Some(at), Op::LParen);
-        opens.then(|| at + 1..self.end_of(at + 1))
+        let opens = self.body.is_op(at, Op::LParen);
+        opens.then(|| at + 1..statement_end(self.body.at(at + 1)))
     }
 
     /// Returns the tokens that are neither in parentheses nor after a dot.
@@ -308,7 +280,7 @@ impl<'a> Statements<'a> {
         let mut out = Vec::new();
         let mut at = tokens.start;
         while at < tokens.end {
-            if !self.body.is_op(at.checked_sub(1), Op::Dot) {
+            if !self.body.follows_dot(at) {
                 out.push(at);
             }
             at = self.parentheses(at).map_or(at, |inside| inside.end) + 1;
@@ -318,13 +290,13 @@ impl<'a> Statements<'a> {
 
     fn find(&self, tokens: Range<usize>, word: &str) -> Option<usize> {
         let mut outer = self.outer(tokens).into_iter();
-        outer.find(|at| self.body.is(Some(*at), word))
+        outer.find(|at| self.body.is(*at, word))
     }
 
     /// Splits a token range at top-level commas.
     fn list(&self, tokens: Range<usize>) -> Vec<Range<usize>> {
         let outer = self.outer(tokens.clone()).into_iter();
-        let commas = outer.filter(|at| self.body.is_op(Some(*at), Op::Comma));
+        let commas = outer.filter(|at| self.body.is_op(*at, Op::Comma));
         let mut start = tokens.start;
         let part = |end: usize| std::mem::replace(&mut start, end + 1)..end;
         commas.chain([tokens.end]).map(part).collect()
