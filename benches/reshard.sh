@@ -21,7 +21,6 @@ prepare() { # database, rows, shards
 now() { ctl reshard status --output json | field "$1"; }
 cancel() {
   quietly ctl reshard cancel "$(now job)"
-  wait_until is_over
 }
 
 # Without load: the backfill, compared with dump and load.
@@ -34,7 +33,7 @@ mariadb-dump --no-defaults -h127.0.0.1 -uroot -P"$(port_of s1)" --single-transac
 by_hand=$(seconds_since "$began")
 half=$(sql "SELECT COUNT(*) FROM by_hand.sbtest1; DROP DATABASE by_hand" "$(port_of s3)")
 began=$EPOCHREALTIME
-quietly ctl "${to_s3[@]}" --wait
+quietly ctl "${to_s3[@]}"
 awk "BEGIN { by_hand = $half / $by_hand; ours = $rows / $(seconds_since "$began")
   printf \"dump and load: %d rows/s; backfill and verification from two shards: %d rows/s, ratio %.2f\n\",
     by_hand, ours, ours / by_hand }"
@@ -46,7 +45,7 @@ p99() {
     --percentile=99 run | awk '/99th/ { print $3 }'
 }
 first=$(p99)
-quietly ctl "${to_s3[@]}" --work-percent-max "$percent"
+quietly ctl "${to_s3[@]}" --work-percent-max "$percent" --no-wait
 beside=$(p99) copied=$(now copied) stage=$(now stage)
 cancel
 last=$(p99)
@@ -74,11 +73,10 @@ start_load "direct updates on the servers" oltp_update_non_index --mysql-db=dire
   --mysql-port="$(port_of s1),$(port_of s2),$(port_of s3)" --threads=3 --rate=300
 on='HASH (id) ON (s2, s3)'
 for _ in $(seq $(((cutovers + 1) / 2))); do
-  quietly ctl reshard start --rule small.sbtest1 "$on" --rule bank.account "$on" --auto --wait
+  quietly ctl reshard start --rule small.sbtest1 "$on" --rule bank.account "$on" --auto
   wait_until pauses_are_recorded
   now pause_ms
   quietly ctl reshard rollback "$(now job)"
-  wait_until is_over
   ctl reshard history --output json | field pause_ms | sed -n 1p
 done >"$dir/pauses"
 aborted=$(ctl audit --limit 10000 | grep -c 'aborted a cutover attempt' || true)

@@ -29,7 +29,6 @@ wait_until() {
     sleep 0.05
   done
 }
-is_over() { [ "$(ctl reshard status)" = none ]; }
 pauses_are_recorded() { ! ctl reshard status --output json | field pause_ms | grep null >/dev/null; }
 
 # Retryable errors are counted; any other error stops sysbench.

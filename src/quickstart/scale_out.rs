@@ -84,7 +84,7 @@ pub(super) fn add_shards(
         return spread(dir, &admin);
     }
     print_line("To rebalance the rows across all shards without downtime, run:");
-    print_line("  shardctl reshard start --spread --auto --wait");
+    print_line("  shardctl reshard start --spread --auto");
     Ok(())
 }
 
@@ -93,7 +93,7 @@ fn spread(dir: &Path, admin: &str) -> Result<()> {
     let exe = std::env::current_exe().map(|exe| exe.with_file_name("shardctl"));
     let shardctl = exe.ok().filter(|sibling| sibling.exists());
     let done = Command::new(shardctl.unwrap_or_else(|| "shardctl".into()))
-        .args(["reshard", "start", "--spread", "--auto", "--wait", "--yes"])
+        .args(["reshard", "start", "--spread", "--auto", "--yes"])
         .args(["--endpoint", admin, "--token-file"])
         .arg(dir.join("token"))
         .env_remove("SHARDWRIGHT_TLS_CA")
@@ -105,7 +105,7 @@ fn spread(dir: &Path, admin: &str) -> Result<()> {
     };
     Err(anyhow!(
         "the shards were added, but the rows were not rebalanced ({why}); continue with: shardctl reshard \
-         start --spread --auto --wait --endpoint {admin}"
+         start --spread --auto --endpoint {admin}"
     ))
 }
 

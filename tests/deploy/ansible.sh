@@ -214,7 +214,7 @@ check_scale_out() {
   # A cutover needs a moment without open transactions.
   rm "$work/slow"
   succeeds "scale-out" install "$new"
-  ctl reshard start --spread --auto --wait >"$logs/reshard.log" 2>&1 || fail "resharding"
+  ctl reshard start --spread --auto >"$logs/reshard.log" 2>&1 || fail "resharding"
   ctl --output json table show bank.accounts | grep '"s3"' >/dev/null || fail "the new shard has no rows"
   [ "$(sql 10.77.0.4 'SELECT COUNT(*) FROM bank.accounts')" = 64 ] || fail "the new proxy does not serve"
   is_serving

@@ -386,7 +386,7 @@ async fn cutover_is_checked_and_blocks_no_readers(
     assert!(code == 1 && is_named, "{text}");
     first.query_drop(compress("OFF")).await.unwrap();
 
-    let (code, text) = ctl(&["start", "--drain", "s1", "--wait"]);
+    let (code, text) = ctl(&["start", "--drain", "s1"]);
     assert_eq!(code, 0, "{text}");
     let status: serde_json::Value =
         serde_json::from_str(&ctl(&["status", "--output", "json"]).1).unwrap();
@@ -402,7 +402,7 @@ async fn cutover_is_checked_and_blocks_no_readers(
     let (_, kills): (String, u32) = kills.unwrap().unwrap();
     assert!(kills > 0);
     c.query_drop("COMMIT").await.unwrap();
-    assert_eq!(ctl(&["cancel", &job]).0, 0);
+    assert_eq!(ctl(&["cancel", "--no-wait", &job]).0, 0);
 }
 
 #[tokio::test]
@@ -449,7 +449,6 @@ async fn rows_move_between_mysql_servers() {
             "--drain",
             "s1",
             "--auto",
-            "--wait",
             "--token-file",
             &file,
         ];

@@ -79,7 +79,7 @@ fn wait(cluster: &Cluster, what: &str, condition: impl Fn(&[Value]) -> bool) {
 pub const LONG_PAUSE: &str = "--pause-ms-max=5000";
 
 fn start(cluster: &Cluster, what: &[&str]) {
-    let mut args = vec!["reshard", "start", "--auto", "--wait", LONG_PAUSE];
+    let mut args = vec!["reshard", "start", "--auto", LONG_PAUSE];
     args.extend(what);
     ctl_ok(cluster, &args);
 }
@@ -89,7 +89,10 @@ pub fn finish(cluster: &Cluster) {
     for job in jobs(cluster) {
         let job = job["job"].to_string();
         // The exit code is ignored: a job that was already finishing may be gone by now.
-        crate::operation::shardctl::ctl_at(cluster.admin, &["reshard", "finish", &job, "--yes"]);
+        crate::operation::shardctl::ctl_at(
+            cluster.admin,
+            &["reshard", "finish", "--no-wait", &job, "--yes"],
+        );
     }
     wait(cluster, "all jobs are removed", |jobs| jobs.is_empty());
 }
@@ -145,7 +148,7 @@ async fn rows_move_and_roll_back_under_load() {
     for job in jobs(&cluster) {
         println!("statements were buffered for {} ms", job["pause_ms"]);
         let job = job["job"].to_string();
-        ctl_ok(&cluster, &["reshard", "rollback", &job]);
+        ctl_ok(&cluster, &["reshard", "rollback", "--no-wait", &job]);
     }
     // A rollback removes the job.
     wait(&cluster, "rollback", |jobs| jobs.is_empty());
@@ -306,10 +309,17 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
     )
     .await;
     let rule = |table: &str| {
-        vec!["reshard", "start", "--rule", table, "HASH (id)"]
-            .into_iter()
-            .map(str::to_string)
-            .collect::<Vec<_>>()
+        vec![
+            "reshard",
+            "start",
+            "--no-wait",
+            "--rule",
+            table,
+            "HASH (id)",
+        ]
+        .into_iter()
+        .map(str::to_string)
+        .collect::<Vec<_>>()
     };
     for (table, why) in [
         ("m.parent", "foreign key"),
@@ -337,6 +347,7 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
     let slow = [
         "reshard",
         "start",
+        "--no-wait",
         "--drain",
         "s1",
         "--rows-per-second",
@@ -370,7 +381,7 @@ async fn invalid_jobs_are_refused_and_a_running_job_blocks_ddl() {
             .iter()
             .any(|r| r.get::<String, _>("Job").unwrap() == job)
     );
-    ctl_ok(&cluster, &["reshard", "cancel", &job]);
+    ctl_ok(&cluster, &["reshard", "cancel", "--no-wait", &job]);
     finish(&cluster);
     let history = json(&cluster, &["reshard", "history"]);
     let number: u64 = job.parse().unwrap();
@@ -407,7 +418,7 @@ async fn freeze_proxy_during(name: &str, operation: &[&str]) {
         ],
     )
     .await;
-    let rule = [&["reshard", "start"], operation].concat();
+    let rule = [&["reshard", "start", "--no-wait"], operation].concat();
     // Without a shard account of its own, the proxy cannot be fenced: nothing could kill its statements after
     // its lease expires.
     refused(first, &rule, "proxy shared has no account of its own");

@@ -4,6 +4,8 @@ use crate::subcommands::{self, *};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
+const GLOBAL_OPTIONS: &str = "Global options";
+
 /// Inspect and administer a Shardwright cluster.
 #[derive(Debug, Parser)]
 #[command(
@@ -11,12 +13,13 @@ use std::path::PathBuf;
     version,
     about,
     after_help = "Exit codes: 0 success, 1 refused or failed, 2 invalid arguments, 3 no response (the \
-        change may have been applied).\n`inspect`: 0 ok, 10 warnings, 20 critical."
+        change may have been applied), 130 interrupted.\n`inspect`: 0 ok, 10 warnings, 20 critical."
 )]
 pub(crate) struct Cli {
     /// Address of a proxy's admin port. With several, separated by commas, the first reachable one is used.
     #[arg(
         long,
+        help_heading = GLOBAL_OPTIONS,
         global = true,
         value_delimiter = ',',
         default_value = "127.0.0.1:8080",
@@ -25,20 +28,25 @@ pub(crate) struct Cli {
     pub(crate) endpoint: Vec<String>,
     /// File containing the admin token; not needed for a quickstart cluster.
     #[arg(long, global = true, env = "SHARDWRIGHT_TOKEN_FILE")]
+    #[arg(help_heading = GLOBAL_OPTIONS)]
     pub(crate) token_file: Option<PathBuf>,
     /// Log in as this administrator instead of with a token. Goes before the subcommand.
     // Not global: some subcommands have a --user and a --password-file of their own.
     #[arg(long, value_name = "NAME", env = "SHARDWRIGHT_USER")]
+    #[arg(help_heading = GLOBAL_OPTIONS)]
     pub(crate) user: Option<String>,
     /// File containing the password of --user [default: $SHARDWRIGHT_PASSWORD, or a prompt].
     #[arg(long, value_name = "FILE", env = "SHARDWRIGHT_PASSWORD_FILE")]
+    #[arg(help_heading = GLOBAL_OPTIONS)]
     pub(crate) password_file: Option<PathBuf>,
     /// PEM file of the CA that signed the admin port's certificate (admin.tls_cert). Enables TLS; required
     /// for remote hosts.
     #[arg(long, global = true, env = "SHARDWRIGHT_TLS_CA")]
+    #[arg(help_heading = GLOBAL_OPTIONS)]
     pub(crate) tls_ca: Option<PathBuf>,
     /// Output format.
     #[arg(long, global = true, value_enum, default_value_t = Format::Table)]
+    #[arg(help_heading = GLOBAL_OPTIONS)]
     pub(crate) output: Format,
     /// The subcommand to run.
     #[command(subcommand)]
@@ -66,6 +74,21 @@ pub(crate) struct ChangeOptions {
     /// Apply the change only if the catalog is at this version (the epoch, see `shardctl version`).
     #[arg(long)]
     pub(crate) expected_epoch: Option<u64>,
+}
+
+/// The option of all subcommands that start a job.
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct WaitOption {
+    /// Return at once instead of waiting; the work continues in the cluster.
+    #[arg(long)]
+    pub(crate) no_wait: bool,
+}
+
+impl WaitOption {
+    /// Returns true if the command has to wait.
+    pub(crate) fn applies(self, options: &ChangeOptions) -> bool {
+        !self.no_wait && !options.dry_run
+    }
 }
 
 /// The top-level subcommands.
@@ -128,7 +151,7 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  shardctl advise shop >shop.sql\n  \
         shardctl advise shop --rules shop.sql\n  \
         shardctl advise shop --output json | jq .obstacles\n  \
-        shardctl reshard start shop --rules shop.sql --wait")]
+        shardctl reshard start shop --rules shop.sql")]
     Advise {
         /// Database name. Import it first if it is on a server that you are adopting.
         database: String,
@@ -143,7 +166,7 @@ pub(crate) enum Command {
     },
     /// Take, schedule, list and verify cluster backups.
     #[command(
-        after_help = "Examples:\n  shardctl backup create --to /mnt/backups --wait\n  \
+        after_help = "Examples:\n  shardctl backup create --to /mnt/backups\n  \
         shardctl backup schedule --to s3://bucket/prod --keep 14d\n  shardctl backup list"
     )]
     Backup {

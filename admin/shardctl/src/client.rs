@@ -117,6 +117,13 @@ impl Client {
         })
     }
 
+    /// Prints a line, unless the output is JSON.
+    pub(crate) fn say(&self, line: &str) {
+        if self.format == Format::Table {
+            println!("{line}");
+        }
+    }
+
     pub(crate) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
         self.get_within(path, READ_TIMEOUT).await
     }

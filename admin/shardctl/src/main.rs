@@ -1,10 +1,12 @@
 //! `shardctl`, the administration CLI. Subcommands send requests to a proxy's admin port.
 //!
 //! Exit codes: 0 success, 1 refused or failed, 2 invalid arguments, 3 no response (the change may have been
-//! applied). `inspect` exits with 0 (ok), 10 (warnings) or 20 (critical).
+//! applied), 130 interrupted. `inspect` exits with 0 (ok), 10 (warnings) or 20 (critical).
 
 mod cli;
 mod client;
+mod interrupt;
+mod job_wait;
 mod output;
 mod password;
 mod replication;

@@ -70,7 +70,7 @@ impl Submitted {
         let summary = Summary::of(&command);
         let response = client.submit(command, options, confirmation).await?;
         for note in &response.notes {
-            say(client, &format!("note: {note}"));
+            client.say(&format!("note: {note}"));
         }
         Ok(Self { summary, response })
     }
@@ -144,21 +144,15 @@ pub(crate) async fn wait_until_settled(client: &Client, shard: &str) -> Result<(
         |i: &InstanceView| i.shard == shard && !i.ready && (i.is_primary() || i.acknowledges);
     while let Some(pending) = instances(client).await?.into_iter().find(is_pending) {
         if !retries.wait().await {
-            say(
-                client,
-                &format!("note: {} is still {}", pending.name, pending.status()),
-            );
+            client.say(&format!(
+                "note: {} is still {}",
+                pending.name,
+                pending.status()
+            ));
             break;
         }
     }
     Ok(())
-}
-
-/// Prints a line, unless the output is JSON.
-pub(crate) fn say(client: &Client, line: &str) {
-    if client.format == Format::Table {
-        println!("{line}");
-    }
 }
 
 /// Returns the instances of all shards.

@@ -65,12 +65,6 @@ impl ByteBar {
         )
     }
 
-    pub(crate) fn show(&self, stage: &str, (done, total): (u64, u64)) {
-        self.0.set_length(total.max(done));
-        self.0.set_position(done);
-        self.0.set_message(stage.to_string());
-    }
-
     /// Shows `progress` while `work` runs.
     pub(crate) async fn follow<T>(
         self,
@@ -86,7 +80,9 @@ impl ByteBar {
                 self.0.suspend(|| eprintln!("warning: {warning}"));
             }
             let now = progress.get();
-            self.show(&now.stage, (now.done_bytes, now.total_bytes));
+            self.0.set_length(now.total_bytes.max(now.done_bytes));
+            self.0.set_position(now.done_bytes);
+            self.0.set_message(now.stage.clone());
         }
     }
 }

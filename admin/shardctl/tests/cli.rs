@@ -1,9 +1,10 @@
 //! Tests of `shardctl` that need no cluster: argument parsing, generated files and exit codes.
 #![allow(clippy::unwrap_used)]
 
-use std::io::Read;
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 fn shardctl(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_shardctl"))
@@ -57,4 +58,138 @@ fn man_pages_and_completions_are_generated() {
     assert!(page.contains("select,insert or read,write"), "{page}");
     let script = shardctl(&["completions", "bash"]).stdout;
     assert!(String::from_utf8(script).unwrap().contains("_shardctl"));
+}
+
+/// Checks the help of a command and its subcommands, and collects those that take `--no-wait`.
+fn check_help(path: &[&str], waiting: &mut Vec<String>) {
+    let help = String::from_utf8(shardctl(&[path, &["-h"]].concat()).stdout).unwrap();
+    let name = path.join(" ");
+    let (own, global) = help.split_once("\nGlobal options:\n").unwrap();
+    let lists = |text: &str, option: &str| {
+        text.lines()
+            .any(|line| line.trim_start().starts_with(option))
+    };
+    for option in ["--endpoint", "--token-file", "--tls-ca", "--output"] {
+        assert!(lists(global, option) && !lists(own, option), "{help}");
+    }
+    assert!(!lists(global, "--dry-run"), "{help}");
+    // There, the option is a timeout.
+    assert!(name == "cluster init" || !lists(own, "--wait "), "{help}");
+    if lists(own, "--no-wait") {
+        waiting.push(name);
+    }
+    let commands = own.lines().skip_while(|line| *line != "Commands:").skip(1);
+    for line in commands.take_while(|line| !line.is_empty()) {
+        let command = line.split_whitespace().next().unwrap();
+        if command != "help" && !line.starts_with("   ") {
+            check_help(&[path, &[command]].concat(), waiting);
+        }
+    }
+}
+
+#[test]
+fn job_commands_take_no_wait_and_global_options_are_listed_apart() {
+    let mut waiting = Vec::new();
+    check_help(&[], &mut waiting);
+    waiting.sort();
+    let expected = [
+        "backup create",
+        "backup delete",
+        "backup verify",
+        "index rebuild",
+        "instance add",
+        "instance rebuild",
+        "job cancel",
+        "proxy drain",
+        "reshard cancel",
+        "reshard cutover",
+        "reshard finish",
+        "reshard rollback",
+        "reshard start",
+        "shard add",
+        "shard remove",
+    ];
+    assert_eq!(waiting, expected);
+}
+
+fn index_job(state: &str) -> Value {
+    let ended_at_ms = (!["running", "paused"].contains(&state)).then_some(2);
+    json!({
+        "job": 7, "job_type": "index", "state": state, "description": "build", "user": "dba",
+        "started_at_ms": 1, "ended_at_ms": ended_at_ms, "progress": "1 of 2 shards", "parts": [],
+        "last_error": "",
+    })
+}
+
+/// Returns `index rebuild` for a fake admin port, whose job runs for two requests and is then in `state`.
+fn rebuild_reaching(state: &'static str) -> Command {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for (number, stream) in listener.incoming().enumerate() {
+            let mut stream = stream.unwrap();
+            let result = catalog::ChangeResult::Done { epoch: 7 };
+            let body = match number {
+                0 => json!([]),
+                1 => json!({ "dry_run": false, "result": result, "notes": [] }),
+                2 | 3 => json!([index_job("running")]),
+                _ => json!([index_job(state)]),
+            };
+            let length = body.to_string().len();
+            // An interrupted client may be gone.
+            let _ = stream.peek(&mut [0]);
+            let _ = write!(
+                stream,
+                "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
+            );
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    let mut command = Command::new(env!("CARGO_BIN_EXE_shardctl"));
+    command.args(["--endpoint", &endpoint, "index", "rebuild", "shop.users"]);
+    command
+}
+
+#[test]
+fn a_job_that_does_not_complete_fails_its_command() {
+    for state in ["failed", "cancelled", "paused"] {
+        let out = rebuild_reaching(state).output().unwrap();
+        let stderr = String::from_utf8(out.stderr).unwrap();
+        assert_eq!(out.status.code(), Some(1), "{stderr}");
+        assert!(
+            stderr.contains("1 of 2 shards") && stderr.contains(state),
+            "{stderr}"
+        );
+    }
+}
+
+#[test]
+fn json_output_is_one_document_with_the_job() {
+    let state_after = |options: &[&str]| {
+        let out = rebuild_reaching("completed")
+            .args(options)
+            .output()
+            .unwrap();
+        assert!(out.status.success() && out.stderr.is_empty(), "{out:?}");
+        let result: Value = serde_json::from_slice(&out.stdout).unwrap();
+        result["jobs"][0]["state"].clone()
+    };
+    assert_eq!(state_after(&["--output=json"]), "completed");
+    assert_eq!(state_after(&["--output=json", "--no-wait"]), "running");
+}
+
+#[test]
+fn an_interrupted_command_says_that_its_job_keeps_running() {
+    let mut child = rebuild_reaching("running")
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut stderr = BufReader::new(child.stderr.take().unwrap());
+    let mut text = String::new();
+    stderr.read_line(&mut text).unwrap();
+    let kill = format!("kill -INT {}", child.id());
+    Command::new("sh").args(["-c", &kill]).status().unwrap();
+    stderr.read_to_string(&mut text).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(130), "{text}");
+    assert!(text.contains("keeps running job 7"), "{text}");
 }

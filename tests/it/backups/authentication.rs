@@ -24,7 +24,6 @@ impl Victim {
             &self.location,
             "--key-file",
             &self.key,
-            "--wait",
         ];
         let backup = self.cluster.ctl(&create);
         let name = backup["name"].as_str().unwrap();

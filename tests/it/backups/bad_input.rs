@@ -53,11 +53,7 @@ async fn refuses_statement_logging(cluster: &Cluster) {
         &["SET GLOBAL binlog_format = MIXED"],
     )
     .await;
-    refused(
-        cluster,
-        &["backup", "create", "--wait"],
-        "set binlog_format to ROW",
-    );
+    refused(cluster, &["backup", "create"], "set binlog_format to ROW");
 }
 
 #[tokio::test]
@@ -77,6 +73,7 @@ async fn bad_requests_and_damaged_files_get_clear_errors() {
         &[
             "backup",
             "create",
+            "--no-wait",
             "--to",
             &location,
             "--key-file",
@@ -90,9 +87,9 @@ async fn bad_requests_and_damaged_files_get_clear_errors() {
     ctl_ok(&cluster, &["job", "cancel", &job]);
     assert!(names(&cluster).is_empty());
 
-    ctl_ok(&cluster, &["backup", "create", "--wait"]);
+    ctl_ok(&cluster, &["backup", "create"]);
     run(&mut c, &["INSERT INTO d.t VALUES (2, '')"]).await;
-    ctl_ok(&cluster, &["backup", "create", "--wait"]);
+    ctl_ok(&cluster, &["backup", "create"]);
     let target = BareServer::start("backup-errors-target");
     let fails = |port: u16, more: &[&str], why: &[&str]| {
         let (code, text) = restore(&location, &[port], more);

@@ -55,8 +55,8 @@ async fn s3_holds_the_backup_and_the_archive() {
     let mut c = source.connect().await;
     let location = "s3://bucket/some/prefix";
     fill(&mut c).await;
-    let first = source.ctl(&["backup", "create", "--to", location, "--wait"]);
-    source.ctl(&["backup", "create", "--wait"]);
+    let first = source.ctl(&["backup", "create", "--to", location]);
+    source.ctl(&["backup", "create"]);
     source.ctl(&["backup", "delete", first["name"].as_str().unwrap(), "--yes"]);
     source.ctl(&["backup", "schedule", "--point-interval", "500ms"]);
     change(&mut c).await;

@@ -195,16 +195,12 @@ impl Standalone {
         fill(&mut c).await;
         let version: String = c.query_first("SELECT VERSION()").await.unwrap().unwrap();
         if method == "physical" && !version.contains("MariaDB") {
-            let create = [
-                "backup", "create", "--to", &location, "--method", method, "--wait",
-            ];
+            let create = ["backup", "create", "--to", &location, "--method", method];
             let (code, text) = self.try_ctl(&create);
             assert!(code == 1 && text.contains("shop.legacy"), "{text}");
             run(&mut c, &["ALTER TABLE legacy ENGINE = InnoDB"]).await;
         }
-        self.ctl(&[
-            "backup", "create", "--to", &location, "--method", method, "--wait",
-        ]);
+        self.ctl(&["backup", "create", "--to", &location, "--method", method]);
         self.ctl(&["backup", "schedule", "--point-interval", "500ms"]);
         change(&mut c).await;
         archived_now(async || self.ctl(&["backup", "list"])).await;

@@ -129,9 +129,7 @@ pub async fn restore_repeatedly(restores: usize, mysql: Option<&Path>) {
     let dir = TestDir::new("repository");
     let location = dir.to_str().unwrap();
     let transfers = Transfers::start(&cluster).await;
-    let backup = cluster
-        .ctl(&["backup", "create", "--to", location, "--wait"])
-        .await;
+    let backup = cluster.ctl(&["backup", "create", "--to", location]).await;
     assert!(!backup.contains("s1-1 "), "not from a replica: {backup}");
     cluster
         .ctl(&["backup", "schedule", "--point-interval", "700ms"])
@@ -162,7 +160,6 @@ pub async fn restore_repeatedly(restores: usize, mysql: Option<&Path>) {
         "reshard",
         "start",
         "--auto",
-        "--wait",
         "--pause-ms-max",
         "5000",
         "--rule",

@@ -57,7 +57,6 @@ async fn quickstart_restores_a_time_before_a_table_was_dropped() {
             "reshard",
             "start",
             "--auto",
-            "--wait",
             "--rule",
             "shop.member",
             "HASH (id)",

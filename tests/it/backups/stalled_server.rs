@@ -14,7 +14,7 @@ async fn restore_reports_a_server_that_accepts_no_writes_and_then_continues() {
     let server = BareServer::start("stalled-source");
     let source = Standalone::start(&[server.port], &[]);
     let location = source.dir.join("backups").display().to_string();
-    source.ctl(&["backup", "create", "--to", &location, "--wait"]);
+    source.ctl(&["backup", "create", "--to", &location]);
     let target = BareServer::start("stalled-target");
     let mut administrator = connect(target.port).await;
     let wait_for_replica = "SET GLOBAL rpl_semi_sync_master_timeout = 3600000, \

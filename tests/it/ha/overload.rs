@@ -89,6 +89,7 @@ pub async fn overload_machines(mysql: Option<&Path>) {
     let start = [
         "reshard",
         "start",
+        "--no-wait",
         "--auto",
         "--pause-ms-max=1",
         "--rule",

@@ -75,6 +75,7 @@ async fn backfill_and_rollback_window_survive_new_primaries() {
     let start = [
         "reshard",
         "start",
+        "--no-wait",
         "--auto",
         crate::reshard::LONG_PAUSE,
         "--rule",
@@ -103,7 +104,7 @@ async fn backfill_and_rollback_window_survive_new_primaries() {
     writes.wait_for_more().await;
     ctl_ok(&cluster, &["shard", "switchover", "s2", "--yes"]);
     writes.wait_for_more().await;
-    ctl_ok(&cluster, &["reshard", "rollback", &id]);
+    ctl_ok(&cluster, &["reshard", "rollback", "--no-wait", &id]);
     eventually("rollback", async || job(&cluster).is_null()).await;
     let history = json(&cluster, &["reshard", "history"]);
     assert_eq!(history[0]["ended"][1], "rolled_back");

@@ -83,7 +83,7 @@ async fn dump_and_binlog_restore_every_kind_of_object() {
     source.ctl(&["backup", "schedule", "--off", "--yes"]);
     run(&mut connect(servers[0].port).await, &[inexact]).await;
     let elsewhere = format!("{location}-inexact");
-    let (code, refusal) = source.try_ctl(&["backup", "create", "--to", &elsewhere, "--wait"]);
+    let (code, refusal) = source.try_ctl(&["backup", "create", "--to", &elsewhere]);
     drop((source.proxy, servers));
     let targets = two_servers(&dir).await;
     assert_restores(

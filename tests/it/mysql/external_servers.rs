@@ -192,6 +192,7 @@ impl Fixture {
         let start = [
             "reshard",
             "start",
+            "--no-wait",
             "--collation",
             self.collations,
             "--pause-ms-max",
@@ -208,7 +209,7 @@ impl Fixture {
         // After verification, insert a row that the shards' collation treats as a duplicate of an existing
         // row.
         run(&mut self.external, &["INSERT INTO nick VALUES (2, 'ann ')"]).await;
-        self.ctl_ok(&["reshard", "cutover", &job]);
+        self.ctl_ok(&["reshard", "cutover", "--no-wait", &job]);
         self.wait_for_error("shop.nick differ in the row (`id` = 1)")
             .await;
         writers.wait_for_progress().await;
@@ -286,7 +287,7 @@ impl Fixture {
         run(&mut self.external, &[&plant]).await;
         assert_eq!(self.external.affected_rows(), 1);
         let written = accounts(&mut self.proxy).await;
-        self.ctl_ok(&["reshard", "rollback", job]);
+        self.ctl_ok(&["reshard", "rollback", "--no-wait", job]);
         self.wait_for_error("shop.kinds differ in the row (`id` = 200")
             .await;
         let mut values = kinds(&mut self.proxy).await;
@@ -323,7 +324,6 @@ impl Fixture {
             "reshard",
             "start",
             "--auto",
-            "--wait",
             "--rule",
             "away.t",
             "SINGLE ON old",
@@ -413,7 +413,7 @@ async fn external_mysql_server_with_a_mariadb_cluster() {
     setup.wait_for_error("old").await;
     setup.refused(&["shard", "remove", "old", "--yes"], &["reshard finish"]);
     let job = setup.wait("the job", |job| !job.is_null()).await;
-    setup.ctl_ok(&["reshard", "finish", &job, "--yes"]);
+    setup.ctl_ok(&["reshard", "finish", "--no-wait", &job, "--yes"]);
     setup.remove_external().await;
     cluster.stop();
 }

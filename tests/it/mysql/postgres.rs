@@ -139,6 +139,6 @@ async fn results_match_a_single_mysql_server() {
     }
     tally.check_refusals(10);
     let location = dir.join("backups").display().to_string();
-    let (code, text) = ctl(&["backup", "create", "--to", &location, "--wait"]);
+    let (code, text) = ctl(&["backup", "create", "--to", &location]);
     assert_eq!(code, 0, "{text}");
 }

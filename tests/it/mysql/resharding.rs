@@ -31,17 +31,20 @@ async fn duplicate_check_names_are_refused(c: &mut Conn, ctl: Ctl<'_>) {
         &[&["start"], &one[..], &two].concat(),
         "which moves in the same job",
     );
-    assert_eq!(
-        ctl(&[&["start", "--auto", "--wait"], &one[..]].concat()).0,
-        0
-    );
+    assert_eq!(ctl(&[&["start", "--auto"], &one[..]].concat()).0, 0);
     refused(
         ctl,
         &[&["start"], &two[..]].concat(),
         "another resharding job",
     );
     assert_eq!(
-        ctl(&["finish", &job_when(ctl, |j| !j.is_null()), "--yes"]).0,
+        ctl(&[
+            "finish",
+            "--no-wait",
+            &job_when(ctl, |j| !j.is_null()),
+            "--yes"
+        ])
+        .0,
         0
     );
     job_when(ctl, Value::is_null);
@@ -52,7 +55,7 @@ async fn binlog_must_be_readable(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ct
         CREATE TABLE j.other (k INT PRIMARY KEY, j JSON) SHARD BY SINGLE ON s1; \
         INSERT INTO j.other VALUES (1, JSON_ARRAY(1, REPEAT('x', 999)))";
     c.query_drop(sql).await.unwrap();
-    let start = ["start", "--wait", "--rule", "j.t", "SINGLE ON s2"];
+    let start = ["start", "--rule", "j.t", "SINGLE ON s2"];
     let options = |to| format!("SET GLOBAL binlog_row_value_options = '{to}'");
     s1.query_drop(options("PARTIAL_JSON")).await.unwrap();
     refused(
@@ -65,7 +68,7 @@ async fn binlog_must_be_readable(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ct
     let sql = "SET binlog_row_value_options = 'PARTIAL_JSON'; UPDATE j.other SET j = JSON_SET(j, '$[0]', 2)";
     s1.query_drop(sql).await.unwrap();
     let job = job_when(ctl, |j| !j.is_null());
-    assert_eq!(ctl(&["cutover", &job]).0, 0);
+    assert_eq!(ctl(&["cutover", "--no-wait", &job]).0, 0);
     job_when(ctl, |j| j["phase"] == "cut_over");
 
     let sql = "CREATE TABLE j.own (v TEXT); SET binlog_transaction_compression = ON; \
@@ -73,7 +76,7 @@ async fn binlog_must_be_readable(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ct
     s2.query_drop(sql).await.unwrap();
     job_when(ctl, |j| j["stage"] == "done; rollback is not possible");
     refused(ctl, &["rollback", &job], "binlog_transaction_compression");
-    assert_eq!(ctl(&["finish", &job, "--yes"]).0, 0);
+    assert_eq!(ctl(&["finish", "--no-wait", &job, "--yes"]).0, 0);
     job_when(ctl, Value::is_null);
 }
 

@@ -40,7 +40,14 @@ pub(super) async fn verification_detects_hidden_differences(
         }
     };
     wait("the end of the previous job", &Value::is_null);
-    let start = ["start", "--auto", "--rule", "m.fine", "SINGLE ON s2"];
+    let start = [
+        "start",
+        "--no-wait",
+        "--auto",
+        "--rule",
+        "m.fine",
+        "SINGLE ON s2",
+    ];
     assert_eq!(ctl(&start).0, 0);
     let job = wait("the job", &|j| !j.is_null());
     for id in [7, 8] {
@@ -54,7 +61,7 @@ pub(super) async fn verification_detects_hidden_differences(
                 .unwrap();
         }
     }
-    assert_eq!(ctl(&["cancel", &job]).0, 0);
+    assert_eq!(ctl(&["cancel", "--no-wait", &job]).0, 0);
     wait("the end", &Value::is_null);
     c.query_drop("DROP TABLE m.fine").await.unwrap();
 
@@ -64,7 +71,6 @@ pub(super) async fn verification_detects_hidden_differences(
     let start = [
         "start",
         "--auto",
-        "--wait",
         "--rule",
         "m.checked",
         "HASH (id) ON (s1, s2)",
@@ -79,7 +85,7 @@ pub(super) async fn verification_detects_hidden_differences(
     let (code, output) = ctl(&start);
     assert_eq!(code, 0, "{output}");
     let job = wait("the rollback window", &|j| !j.is_null());
-    assert_eq!(ctl(&["finish", &job, "--yes"]).0, 0);
+    assert_eq!(ctl(&["finish", "--no-wait", &job, "--yes"]).0, 0);
     wait("the end", &Value::is_null);
     let refused = c.query_drop("INSERT INTO m.checked VALUES (9)").await;
     assert!(refused.unwrap_err().to_string().contains("3819"));

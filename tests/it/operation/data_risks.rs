@@ -78,10 +78,7 @@ async fn missing_backups_and_disk_space_are_reported() {
     .await;
 
     run(&mut connect(server.port).await, &["INSTALL SONAME 'disks'"]).await;
-    let (code, text) = ctl(&format!(
-        "backup create --to {}/backups --wait",
-        dir.display()
-    ));
+    let (code, text) = ctl(&format!("backup create --to {}/backups", dir.display()));
     assert_eq!(code, 0, "{text}");
     let report = json("inspect");
     assert_eq!(severity_of(&report, "no backup"), None, "{report}");

@@ -182,9 +182,9 @@ async fn drain_by_name_waits_for_open_transactions() {
         ctl("proxy list").1.contains("east")
     })
     .await;
-    assert!(ctl("proxy drain west --wait").1.contains("no proxy west"));
+    assert!(ctl("proxy drain west").1.contains("no proxy west"));
     eventually("only the transaction is left", async || {
-        let (code, text) = ctl("proxy drain east --wait --timeout 0s");
+        let (code, text) = ctl("proxy drain east --timeout 0s");
         assert_eq!(code, 1, "{text}");
         text.contains("open sessions (1)")
     })
@@ -199,7 +199,7 @@ async fn drain_by_name_waits_for_open_transactions() {
     open.send_bytes(&packets);
     assert_eq!([(); 3].map(|()| open.read().unwrap()[0]), [0; 3]);
     assert_eq!(open.error(), 1053);
-    assert_eq!(ctl("proxy drain east --wait").0, 0);
+    assert_eq!(ctl("proxy drain east").0, 0);
 
     // A drained proxy has no reason for the shutdown delay.
     signal("-TERM", proxy.pid());

@@ -102,7 +102,7 @@ async fn create_view_is_refused_on_tables_being_resharded() {
         c.query_drop(sql).await.unwrap();
     }
     let rule = ["reshard", "start", "--rule", "d.t", "HASH (id) ON (s1)"];
-    ctl_ok(&cluster, &[&rule[..], &["--auto", "--wait"]].concat());
+    ctl_ok(&cluster, &[&rule[..], &["--auto"]].concat());
     let (code, why) = error_of(&mut c, "CREATE VIEW w AS SELECT * FROM t").await;
     assert!(why.contains("resharding job"), "{code} {why}");
     cluster.stop();

@@ -196,7 +196,7 @@ async fn drained_proxy_disconnects_idle_clients_and_lets_transactions_finish() {
     busy.query_drop("BEGIN").await.unwrap();
     busy.query_drop("INSERT INTO d.t VALUES (1)").await.unwrap();
     let incarnation = json(&cluster, &["proxy", "list"])[0]["incarnation"].to_string();
-    ctl_ok(&cluster, &["proxy", "drain", &incarnation]);
+    ctl_ok(&cluster, &["proxy", "drain", "--no-wait", &incarnation]);
     let until = std::time::Instant::now() + DEADLINE;
     while idle.query_drop("SELECT 1").await.is_ok() {
         assert!(

@@ -43,7 +43,7 @@ async fn a_backup_has_both_engines_at_one_cut() {
     });
     let location = cluster.dir.join("backups").display().to_string();
     let restored = tokio::task::block_in_place(|| {
-        ctl_ok(&cluster, &["backup", "create", "--to", &location, "--wait"]);
+        ctl_ok(&cluster, &["backup", "create", "--to", &location]);
         stop.store(true, Ordering::Relaxed);
         refused(
             &cluster,

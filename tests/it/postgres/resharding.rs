@@ -82,7 +82,7 @@ async fn a_table_moves_to_postgresql_and_back_under_load() {
         ("SINGLE ON s1", 0..0),
     ] {
         ctl(&[
-            "reshard", "start", "--rule", "moved.t", rule, "--auto", "--wait", "--yes",
+            "reshard", "start", "--rule", "moved.t", rule, "--auto", "--yes",
         ]);
         assert_eq!(shown(&mut c, CHECKSUM).await, checksum, "{rule}");
         if !on_pg1.is_empty() {

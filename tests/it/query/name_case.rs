@@ -184,7 +184,7 @@ async fn admin_commands_ignore_case(cluster: &Cluster, c: &mut Conn) {
     let mut first = connect(cluster.shard_port).await;
     let there = "SELECT COUNT(*) FROM mine.later";
     assert!((1..20).contains(&number(&mut first, there).await));
-    let start = ["reshard", "start", "--auto", "--wait"];
+    let start = ["reshard", "start", "--auto"];
     let rule = ["--rule", "MINE.LATER", "SINGLE ON s1"];
     ctl_ok(cluster, &[&start[..], &rule].concat());
     assert_eq!(number(&mut first, there).await, 20);

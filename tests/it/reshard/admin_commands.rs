@@ -44,7 +44,7 @@ fn audited_aborts(cluster: &Cluster) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cutover_waits_for_resume_and_for_open_transactions() {
     let (cluster, mut c) = with_table("reshard-paused").await;
-    let ready = ["reshard", "start", "--wait", "--pause-ms-max", "20000"];
+    let ready = ["reshard", "start", "--pause-ms-max", "20000"];
     ctl_ok(&cluster, &[&ready[..], &TO_S2].concat());
     let job = jobs(&cluster)[0]["job"].to_string();
     // All rows are copied and verified. After these commands, only the pause prevents the cutover.
@@ -52,7 +52,7 @@ async fn cutover_waits_for_resume_and_for_open_transactions() {
         &cluster,
         &["reshard", "set", &job, "--between", &hours_in(3)],
     );
-    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
     ctl_ok(&cluster, &["reshard", "pause", &job]);
     ctl_ok(&cluster, &["reshard", "set", &job, "--between", "always"]);
     // Leave time for a cutover that must not happen.
@@ -87,11 +87,11 @@ async fn command_waiting_for_a_cancelled_job_fails() {
     let (cluster, mut c) = with_table("reshard-cancelled").await;
     run(&mut c, &["BEGIN", "SELECT * FROM t"]).await;
     for args in [
-        [&["reshard", "start", "--auto", "--wait"][..], &TO_S2].concat(),
+        [&["reshard", "start", "--auto"][..], &TO_S2].concat(),
         vec!["shard", "remove", "s1", "--drain", "--yes"],
     ] {
         let (command, job) = spawn_waiting(&cluster, args);
-        ctl_ok(&cluster, &["reshard", "cancel", &job]);
+        ctl_ok(&cluster, &["reshard", "cancel", "--no-wait", &job]);
         let (code, text) = command.join().unwrap();
         assert!(
             code == 1 && text.contains("was cancelled"),
@@ -180,10 +180,13 @@ async fn slot_ranges_move_as_specified_and_a_stale_epoch_is_refused() {
 async fn alter_force_closes_the_rollback_window_but_is_refused_before_cutover() {
     let (cluster, mut c) = with_table("reshard-force").await;
     let alter = "ALTER TABLE t ADD w INT, FORCE";
-    ctl_ok(&cluster, &[&["reshard", "start"], &TO_S2[..]].concat());
+    ctl_ok(
+        &cluster,
+        &[&["reshard", "start", "--no-wait"], &TO_S2[..]].concat(),
+    );
     assert_eq!(error_of(&mut c, alter).await.0, 1205);
     let job = jobs(&cluster)[0]["job"].to_string();
-    ctl_ok(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    ctl_ok(&cluster, &["reshard", "cutover", &job]);
     let plain = error_of(&mut c, "ALTER TABLE t ADD w INT").await;
     assert_eq!(plain.0, 1205);
     run(&mut c, &[alter]).await;

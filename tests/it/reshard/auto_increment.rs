@@ -24,6 +24,7 @@ async fn auto_increment_values_are_not_reused() {
     let versioned = [
         "reshard",
         "start",
+        "--no-wait",
         "--rule",
         "z.h",
         "SINGLE ON s2",
@@ -32,14 +33,7 @@ async fn auto_increment_values_are_not_reused() {
     refused(&cluster, &versioned, "its history would be lost");
     start(&cluster, &["--rule", "z.checked", "SINGLE ON s2"]);
 
-    let slow = [
-        "reshard",
-        "start",
-        "--rule",
-        "z.one",
-        "SINGLE ON s2",
-        "--wait",
-    ];
+    let slow = ["reshard", "start", "--rule", "z.one", "SINGLE ON s2"];
     ctl_ok(&cluster, &slow);
     let during_job = [
         "INSERT INTO one VALUES (), ()",
@@ -47,20 +41,12 @@ async fn auto_increment_values_are_not_reused() {
     ];
     run(&mut c, &during_job).await;
     let job = jobs(&cluster).last().unwrap()["job"].to_string();
-    ctl_ok(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    ctl_ok(&cluster, &["reshard", "cutover", &job]);
     run(&mut c, &["INSERT INTO one VALUES ()"]).await;
     assert_eq!(c.last_insert_id(), Some(6));
 
     // A new job on the same table closes the previous job's rollback window, which requires `--yes`.
-    let again = [
-        "reshard",
-        "start",
-        "--rule",
-        "z.one",
-        "HASH (id)",
-        "--auto",
-        "--wait",
-    ];
+    let again = ["reshard", "start", "--rule", "z.one", "HASH (id)", "--auto"];
     refused(&cluster, &again, "--yes");
     ctl_ok(&cluster, &[&again[..], &["--yes"]].concat());
     run(&mut c, &["INSERT INTO one VALUES ()"]).await;

@@ -28,18 +28,21 @@ pub async fn check_writers_are_not_blocked([a, b]: [&mut Conn; 2], ctl: Ctl<'_>)
         "UPDATE l.t SET v = 1 WHERE k = 300",
     ];
     run(a, &statements).await;
-    assert_eq!(ctl(&["start", "--rule", "l.t", "HASH (k)"]).0, 0);
+    assert_eq!(
+        ctl(&["start", "--no-wait", "--rule", "l.t", "HASH (k)"]).0,
+        0
+    );
     job_when(ctl, |j| {
         j["stage"] == "copying" || j["stage"] == "ready for cutover"
     });
     assert_not_blocked(b, "UPDATE l.t SET v = v + 1 WHERE k = 5").await;
     run(a, &["UPDATE l.t SET v = 1 WHERE k = 1", "COMMIT"]).await;
     let job = job_when(ctl, |j| j["stage"] == "ready for cutover");
-    assert_eq!(ctl(&["cutover", &job, "--wait"]).0, 0);
+    assert_eq!(ctl(&["cutover", &job]).0, 0);
     let sql = "SELECT k, v FROM l.t WHERE v > 0 ORDER BY k";
     let rows: Vec<(u32, u32)> = b.query(sql).await.unwrap();
     assert_eq!(rows, [(1, 1), (5, 10), (300, 1)]);
-    assert_eq!(ctl(&["finish", &job, "--yes"]).0, 0);
+    assert_eq!(ctl(&["finish", "--no-wait", &job, "--yes"]).0, 0);
     job_when(ctl, |j| j.is_null());
 }
 

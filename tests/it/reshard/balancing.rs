@@ -55,15 +55,7 @@ async fn hot_partitions_are_found_and_moved() {
     );
     ctl_ok(
         &cluster,
-        &[
-            "reshard",
-            "start",
-            "--spread",
-            "m.t",
-            "--by-load",
-            "--auto",
-            "--wait",
-        ],
+        &["reshard", "start", "--spread", "m.t", "--by-load", "--auto"],
     );
     assert_eq!(counts(&cluster, 2, "m.t").await, [1, 2]);
     finish(&cluster);

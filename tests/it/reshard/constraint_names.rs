@@ -57,6 +57,7 @@ pub async fn check_constraint_names_survive(c: &mut Conn, ctl: Ctl<'_>) {
     for end in ["rollback", "finish"] {
         let start = [
             "start",
+            "--no-wait",
             "--auto",
             "--pause-ms-max",
             "5000",
@@ -68,7 +69,7 @@ pub async fn check_constraint_names_survive(c: &mut Conn, ctl: Ctl<'_>) {
         assert_eq!(code, 0, "{output}");
         let job = job_when(ctl, |j| j["phase"] == "cut_over");
         assert_eq!(constraints(c).await, before);
-        assert_eq!(ctl(&[end, &job, "--yes"]).0, 0);
+        assert_eq!(ctl(&[end, "--no-wait", &job, "--yes"]).0, 0);
         job_when(ctl, Value::is_null);
         assert_eq!(constraints(c).await, before);
     }

@@ -145,7 +145,7 @@ impl FaultyCluster {
 
     /// Moves rows and rolls back, injecting the given faults in each direction.
     async fn cut_over_and_roll_back(mut self, faults: impl Fn(i32) -> [Vec<FaultRule>; 2]) -> Self {
-        let start = [&["reshard", "start", "--auto"], self.operation].concat();
+        let start = [&["reshard", "start", "--no-wait", "--auto"], self.operation].concat();
         let [cutover, _] = faults(self.cluster.pid());
         self = self.command(&start, &cutover).await;
         wait(&self.cluster, "cutover", |jobs| {
@@ -154,7 +154,7 @@ impl FaultyCluster {
         let job = jobs(&self.cluster)[0]["job"].to_string();
         let [_, rollback] = faults(self.cluster.pid());
         self = self
-            .command(&["reshard", "rollback", &job], &rollback)
+            .command(&["reshard", "rollback", "--no-wait", &job], &rollback)
             .await;
         wait(&self.cluster, "rollback", |jobs| jobs.is_empty());
         let last = &json(&self.cluster, &["reshard", "history"])[0];

@@ -91,8 +91,13 @@ impl Adoption<'_> {
     }
 
     fn reshard_and_finish(&self, what: &[&str]) {
-        self.reshard(&[&["start", "--auto", "--wait", LONG_PAUSE], what].concat());
-        self.reshard(&["finish", &self.job_when(|job| !job.is_null()), "--yes"]);
+        self.reshard(&[&["start", "--auto", LONG_PAUSE], what].concat());
+        self.reshard(&[
+            "finish",
+            "--no-wait",
+            &self.job_when(|job| !job.is_null()),
+            "--yes",
+        ]);
         self.job_when(Value::is_null);
     }
 
@@ -101,13 +106,13 @@ impl Adoption<'_> {
         let stop = Arc::new(AtomicBool::new(false));
         let writer = tokio::spawn(insert_customers(direct, stop.clone()));
         let plan = self.reshard(&[&["plan"], &RULES[..]].concat());
-        self.reshard(&[&["start", "--wait", LONG_PAUSE], &RULES[..]].concat());
+        self.reshard(&[&["start", LONG_PAUSE], &RULES[..]].concat());
         let job = self.job_when(|job| !job.is_null());
 
         // A table in the way on s2 makes attempts fail after s1 has renamed its tables.
         let mut new = connect(self.shard_ports[1]).await;
         run(&mut new, &["CREATE TABLE crm.invoices (n INT)"]).await;
-        let cutover = self.reshard(&["cutover", &job]);
+        let cutover = self.reshard(&["cutover", "--no-wait", &job]);
         self.job_when(|job| job["last_error"].to_string().contains("already exists"));
         run(&mut new, &["DROP TABLE crm.invoices"]).await;
         self.job_when(|job| job["phase"] == "cut_over");
@@ -134,7 +139,7 @@ impl Adoption<'_> {
         let shown: Vec<mysql_async::Row> = self.proxy.query("SHOW TRIGGERS").await.unwrap();
         assert!(shown.is_empty(), "{shown:?}");
 
-        self.reshard(&["rollback", &job]);
+        self.reshard(&["rollback", "--no-wait", &job]);
         self.job_when(Value::is_null);
         run(old, &["INSERT INTO invoices VALUES (2)"]).await;
         assert_eq!(
@@ -255,20 +260,12 @@ async fn rollback_keeps_a_row_whose_key_was_deleted_on_another_shard() {
     ];
     run(&mut adoption.proxy, &schema).await;
     let rule = "LIST (id) (PARTITION a VALUES IN (1) ON s1, PARTITION b VALUES IN (2) ON s2)";
-    adoption.reshard(&[
-        "start",
-        "--auto",
-        "--wait",
-        LONG_PAUSE,
-        "--rule",
-        "crm.notes",
-        rule,
-    ]);
+    adoption.reshard(&["start", "--auto", LONG_PAUSE, "--rule", "crm.notes", rule]);
     let job = adoption.job_when(|job| !job.is_null());
     let misplaced = "INSERT INTO crm.notes VALUES (2, 7); DELETE FROM crm.notes WHERE id = 2";
     run(&mut connect(servers[0].port).await, &[misplaced]).await;
 
-    adoption.reshard(&["rollback", &job]);
+    adoption.reshard(&["rollback", "--no-wait", &job]);
     let advice = "change the row through a proxy";
     adoption.job_when(|job| job.is_null() || job["last_error"].to_string().contains(advice));
     run(

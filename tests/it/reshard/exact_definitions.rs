@@ -57,7 +57,7 @@ pub async fn check_recreated_tables(c: &mut Conn, start: impl Fn(&[&str])) {
         run(c, &["COMMIT"]).await;
     }
     assert_definition_intact(c, "asked", "CONCAT(v, '😀')").await;
-    start(&["--auto", "--wait", "--rule", "w.one", "HASH (id)"]);
+    start(&["--auto", "--rule", "w.one", "HASH (id)"]);
     for table in ["one", "many", "kept"] {
         assert_definition_intact(c, table, "g").await;
         let checked = format!("INSERT INTO {table} (id, v) VALUES (60, '😀')");

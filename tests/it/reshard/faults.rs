@@ -115,7 +115,11 @@ async fn every_row_arrives_exactly_once_despite_faults() {
         });
         ctl_ok(
             &cluster,
-            &[&["reshard", "start", "--auto", LONG_PAUSE], what].concat(),
+            &[
+                &["reshard", "start", "--no-wait", "--auto", LONG_PAUSE],
+                what,
+            ]
+            .concat(),
         );
         // Inject the fault anywhere between the first copied row and the end of the job.
         let delay = Duration::from_millis(round as u64 * 397 % 1_900);

@@ -116,7 +116,10 @@ async fn tables_linked_by_foreign_keys_move_together() {
     ];
     run(&mut blocker, &lock_checkpoints).await;
     for job in jobs(&cluster) {
-        ctl_ok(&cluster, &["reshard", "rollback", &job["job"].to_string()]);
+        ctl_ok(
+            &cluster,
+            &["reshard", "rollback", "--no-wait", &job["job"].to_string()],
+        );
     }
     wait(&cluster, "aborted cutover attempts", |jobs| {
         let is_timeout = |t: &str| t.contains("longer than statements may be buffered");
@@ -172,7 +175,7 @@ async fn changes_made_by_cascades_are_caught_up() {
     let mut c = connect(cluster.port).await;
     run(&mut c, &CASCADES).await;
     run(&mut c, &["INSERT INTO piece SELECT id, id FROM part"]).await;
-    ctl_ok(&cluster, &["reshard", "start", "--drain", "s2", "--wait"]);
+    ctl_ok(&cluster, &["reshard", "start", "--drain", "s2"]);
     // A dry run of the cutover reports what it would wait for.
     let ready = jobs(&cluster)[0]["job"].to_string();
     let dry_run = ["reshard", "cutover", &ready, "--dry-run"];
@@ -213,7 +216,10 @@ async fn changes_made_by_cascades_are_caught_up() {
             "{now:?}"
         );
         for job in jobs(&cluster) {
-            ctl_ok(&cluster, &["reshard", verb, &job["job"].to_string()]);
+            ctl_ok(
+                &cluster,
+                &["reshard", verb, "--no-wait", &job["job"].to_string()],
+            );
         }
         let is_done = |j: &serde_json::Value| verb == "cutover" && j["phase"] == "cut_over";
         wait(&cluster, verb, |jobs| jobs.iter().all(is_done));
@@ -227,7 +233,7 @@ async fn changes_made_by_cascades_are_caught_up() {
          REFERENCES city (id) ON DELETE CASCADE) SHARD BY HASH (id)",
     ];
     run(&mut c, &more).await;
-    let drain = ["reshard", "start", "--drain", "s2"];
+    let drain = ["reshard", "start", "--no-wait", "--drain", "s2"];
     refused(&cluster, &drain, "the foreign key gone of g.street");
     let more = [
         "DROP TABLE street",
@@ -281,7 +287,7 @@ async fn declared_keys_change_at_the_cutover_and_return_with_a_rollback() {
         ["--rule", "b.payment", "HASH (account)"],
     ];
     let rules = rules.concat();
-    let args = [&["reshard", "start"], &rules[..]].concat();
+    let args = [&["reshard", "start", "--no-wait"], &rules[..]].concat();
     refused(&cluster, &args, "of_card of b.card cannot be colocated");
     run(&mut c, &["UPDATE card SET owner = 10 WHERE id = 50"]).await;
     let orphans = [
@@ -306,7 +312,7 @@ async fn declared_keys_change_at_the_cutover_and_return_with_a_rollback() {
         run(&mut c, &["DELETE FROM account WHERE id = 1"]).await;
         if rolls_back {
             let job = jobs(&cluster)[0]["job"].to_string();
-            ctl_ok(&cluster, &["reshard", "rollback", &job]);
+            ctl_ok(&cluster, &["reshard", "rollback", "--no-wait", &job]);
             wait(&cluster, "the rollback", |jobs| jobs.is_empty());
             for sql in orphans {
                 assert_eq!(error_of(&mut c, sql).await.0, 1452, "{sql}");

@@ -102,7 +102,7 @@ async fn indexes_are_built_moved_and_dropped_by_resharding() {
     assert_eq!(table_findings(&cluster), "");
 
     let job = jobs(&cluster)[0]["job"].to_string();
-    ctl_ok(&cluster, &["reshard", "rollback", &job]);
+    ctl_ok(&cluster, &["reshard", "rollback", "--no-wait", &job]);
     wait(&cluster, "rollback", |jobs| jobs.is_empty());
     eventually("the index tables are dropped", async || {
         index_tables_on(&mut shards[0]).await.is_empty()
@@ -125,17 +125,14 @@ async fn indexes_are_built_moved_and_dropped_by_resharding() {
     finish(&cluster);
 
     // The entries written during the move reach the shadow tables.
-    ctl_ok(&cluster, &["reshard", "start", "--drain", "s1", "--wait"]);
+    ctl_ok(&cluster, &["reshard", "start", "--drain", "s1"]);
     run(
         &mut c,
         &["INSERT INTO u VALUES (6000, 'new', 'z', '2031-01-01')"],
     )
     .await;
     for job in jobs(&cluster) {
-        ctl_ok(
-            &cluster,
-            &["reshard", "cutover", &job["job"].to_string(), "--wait"],
-        );
+        ctl_ok(&cluster, &["reshard", "cutover", &job["job"].to_string()]);
     }
     finish(&cluster);
     assert_eq!(
@@ -250,6 +247,7 @@ async fn direct_writes_are_found_and_repaired() {
         &[
             "reshard",
             "start",
+            "--no-wait",
             "--auto",
             "--rule",
             "g.t",

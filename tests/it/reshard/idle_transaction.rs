@@ -19,7 +19,10 @@ async fn idle_transaction_that_blocks_cutover_is_reported_and_killed() {
     let [mut idle, mut unrelated] = [connect(cluster.port).await, connect(cluster.port).await];
     run(&mut unrelated, &["BEGIN", "INSERT INTO k.other VALUES (1)"]).await;
     let rule = ["--rule", "k.t", "HASH (id) ON (s2)", "--auto"];
-    ctl_ok(&cluster, &[&["reshard", "start"], &rule[..]].concat());
+    ctl_ok(
+        &cluster,
+        &[&["reshard", "start", "--no-wait"], &rule[..]].concat(),
+    );
     run(&mut idle, &["BEGIN", "SELECT * FROM k.t"]).await;
     let id: Option<u32> = idle.query_first("SELECT CONNECTION_ID()").await.unwrap();
     let named = format!("session {} of root", id.unwrap());

@@ -46,6 +46,7 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
     let start = [
         "reshard",
         "start",
+        "--no-wait",
         "--drain",
         "s1",
         "--rows-per-second",
@@ -80,10 +81,10 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn job_reports_a_dropped_account_and_resumes_when_it_is_recreated() {
     let (cluster, mut s2) = with_table("reshard-no-account").await;
-    ctl_ok(&cluster, &["reshard", "start", "--drain", "s1", "--wait"]);
+    ctl_ok(&cluster, &["reshard", "start", "--drain", "s1"]);
     let job = jobs(&cluster)[0]["job"].to_string();
     run(&mut s2, &[&format!("DROP USER {ROOTS}"), "KILL USER root"]).await;
-    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
     wait(&cluster, "the job reports the error", |jobs| {
         assert_eq!(jobs[0]["phase"], "copying");
         let error = jobs[0]["last_error"].as_str().unwrap();

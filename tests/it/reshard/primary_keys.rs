@@ -25,10 +25,7 @@ async fn catch_up_handles_primary_keys_of_every_type() {
     run(&mut c, &["CREATE DATABASE k", "USE k"]).await;
     run(&mut c, &TABLES).await;
     for (table, rule) in [("k.many", "HASH (id)"), ("k.uuids", "HASH (u)")] {
-        ctl_ok(
-            &cluster,
-            &["reshard", "start", "--rule", table, rule, "--wait"],
-        );
+        ctl_ok(&cluster, &["reshard", "start", "--rule", table, rule]);
         // The backfill is complete, so only the binlog reveals these changes.
         let changes = [
             format!("UPDATE {table} SET v = v + 1"),
@@ -40,7 +37,7 @@ async fn catch_up_handles_primary_keys_of_every_type() {
         let sum = format!("SELECT COUNT(*), SUM(v), BIT_XOR(CRC32(u) * v) FROM {table}");
         let before: Option<(u64, u64, u64)> = c.query_first(&sum).await.unwrap();
         let job = json(&cluster, &["reshard", "status"])[0]["job"].to_string();
-        ctl_ok(&cluster, &["reshard", "cutover", &job, "--wait"]);
+        ctl_ok(&cluster, &["reshard", "cutover", &job]);
         assert_eq!(c.query_first(&sum).await.unwrap(), before, "{table}");
         assert!(before.is_some_and(|(n, ..)| (1_500..1_990).contains(&n)));
         finish(&cluster);
@@ -61,12 +58,12 @@ async fn catch_up_distinguishes_table_names_that_differ_in_case() {
         "INSERT INTO T SELECT seq, 0 FROM seq_101_to_120",
     ];
     run(&mut c, &tables).await;
-    ctl_ok(&cluster, &["reshard", "start", "--drain", "s2", "--wait"]);
+    ctl_ok(&cluster, &["reshard", "start", "--drain", "s2"]);
     run(&mut c, &["UPDATE t SET v = 1", "UPDATE T SET v = 2"]).await;
     let jobs = super::jobs(&cluster);
     assert_eq!(jobs.len(), 1, "both move in one job");
     let job = jobs[0]["job"].to_string();
-    ctl_ok(&cluster, &["reshard", "cutover", &job, "--wait"]);
+    ctl_ok(&cluster, &["reshard", "cutover", &job]);
     for (table, sum) in [("t", 20), ("T", 40)] {
         let found = c.query_first(format!("SELECT SUM(v) FROM {table}")).await;
         assert_eq!(found.unwrap(), Some(sum), "{table}");

@@ -59,6 +59,7 @@ async fn backfill_waits_for_lagging_replicas() {
     let spread = [
         "reshard",
         "start",
+        "--no-wait",
         "--spread",
         "--auto",
         "--replica-lag-s-max",

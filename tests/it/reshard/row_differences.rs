@@ -10,21 +10,14 @@ use std::time::Duration;
 fn start_job(cluster: &Cluster, table: &str) -> String {
     ctl_ok(
         cluster,
-        &[
-            "reshard",
-            "start",
-            "--wait",
-            "--rule",
-            table,
-            "SINGLE ON s2",
-        ],
+        &["reshard", "start", "--rule", table, "SINGLE ON s2"],
     );
     jobs(cluster)[0]["job"].to_string()
 }
 
 /// Sends a `cutover` or `rollback` command and asserts that the attempt is aborted with the error `why`.
 fn assert_aborted(cluster: &Cluster, command: &str, job: &str, why: &str) {
-    ctl_ok(cluster, &["reshard", command, job]);
+    ctl_ok(cluster, &["reshard", command, "--no-wait", job]);
     wait(cluster, why, |jobs| {
         let has_cut_over =
             jobs.is_empty() || command == "cutover" && jobs[0]["phase"] == "cut_over";

@@ -130,7 +130,11 @@ async fn unsuitable_moves_swap_tables_and_obstacles_postpone_the_cutover() {
     // Neither of two rows with the same primary key is lost.
     ctl_ok(
         &cluster,
-        &[&["reshard", "start", "--auto", LONG_PAUSE], &list[..]].concat(),
+        &[
+            &["reshard", "start", "--no-wait", "--auto", LONG_PAUSE],
+            &list[..],
+        ]
+        .concat(),
     );
     wait_for_error(&cluster, "same unique value");
     assert_eq!(counts(&cluster, 2, "m.t").await, [3, 1]);
@@ -143,14 +147,17 @@ async fn unsuitable_moves_swap_tables_and_obstacles_postpone_the_cutover() {
     run(&mut c, &["DELETE FROM n WHERE k = 'é'"]).await;
     ctl_ok(
         &cluster,
-        &[
-            "reshard", "start", "--wait", LONG_PAUSE, "--key", "m.n", "e", "s2",
-        ],
+        &["reshard", "start", LONG_PAUSE, "--key", "m.n", "e", "s2"],
     );
     run(&mut c, &["INSERT INTO n VALUES ('é')"]).await;
     ctl_ok(
         &cluster,
-        &["reshard", "cutover", &jobs(&cluster)[0]["job"].to_string()],
+        &[
+            "reshard",
+            "cutover",
+            "--no-wait",
+            &jobs(&cluster)[0]["job"].to_string(),
+        ],
     );
     wait_for_error(&cluster, "non-ASCII");
     cluster.stop();

@@ -155,10 +155,7 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
         FOREIGN KEY (account_id) REFERENCES accounts (id))";
     run(&mut c, &[cards, "INSERT INTO cards VALUES (1, 9999)"]).await;
 
-    let again = ctl_ok(
-        &cluster,
-        &["reshard", "start", "bank", "--rules", &file, "--wait"],
-    );
+    let again = ctl_ok(&cluster, &["reshard", "start", "bank", "--rules", &file]);
     assert_has_all(&again, &["already placed as the file says: countries"]);
     assert_has_all(
         &ctl_ok(&cluster, &["advise", "bank"]),

@@ -103,7 +103,7 @@ async fn standalone_server_is_imported_and_sharded() {
     let stop = Arc::new(AtomicBool::new(false));
     let load = tokio::spawn(insert_orders(connect(cluster.port).await, stop.clone()));
     let spread = |more: &[&'static str]| {
-        let start = ["reshard", "start", "--auto", "--wait"];
+        let start = ["reshard", "start", "--auto"];
         [&start[..], more].concat()
     };
     let of_customers = ["--rule", "shop.customer", "HASH (id) ON (s1, s2)"];

@@ -32,13 +32,10 @@ async fn cutover_waits_for_a_session_that_only_mentioned_the_table_name() {
     ];
     for (to, before, after, rows) in cases {
         let rule = format!("HASH (id) ON ({to})");
-        ctl_ok(
-            &cluster,
-            &["reshard", "start", "--wait", "--rule", "m.t", &rule],
-        );
+        ctl_ok(&cluster, &["reshard", "start", "--rule", "m.t", &rule]);
         run(&mut c, before).await;
         let job = jobs(&cluster)[0]["job"].to_string();
-        ctl_ok(&cluster, &["reshard", "cutover", &job]);
+        ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
         wait(&cluster, "an aborted cutover attempt", |jobs| {
             assert_ne!(jobs[0]["phase"], "cut_over", "{before:?}");
             jobs[0]["last_error"]
@@ -54,14 +51,7 @@ async fn cutover_waits_for_a_session_that_only_mentioned_the_table_name() {
     // still connected.
     ctl_ok(
         &cluster,
-        &[
-            "reshard",
-            "start",
-            "--wait",
-            "--rule",
-            "m.t",
-            "HASH (id) ON (s2)",
-        ],
+        &["reshard", "start", "--rule", "m.t", "HASH (id) ON (s2)"],
     );
     run(
         &mut c,
@@ -69,7 +59,7 @@ async fn cutover_waits_for_a_session_that_only_mentioned_the_table_name() {
     )
     .await;
     let job = jobs(&cluster)[0]["job"].to_string();
-    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
     wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
     finish(&cluster);
     assert_eq!(counts(&cluster, 2, "m.t").await, [0, 1]);

@@ -22,7 +22,14 @@ async fn job_waits_for_its_time_window() {
         "INSERT INTO h.t VALUES (1), (2), (3)",
     ];
     run(&mut c, &statements).await;
-    let spread = ["reshard", "start", "--spread", "--auto", "--between"];
+    let spread = [
+        "reshard",
+        "start",
+        "--no-wait",
+        "--spread",
+        "--auto",
+        "--between",
+    ];
     let later = hours_in(3);
     ctl_ok(&cluster, &[&spread[..], &[&later]].concat());
     let waits = format!("waiting until {} UTC", &later[..5]);

@@ -17,10 +17,7 @@ async fn start_job(cluster: &Cluster, c: &mut Conn) -> String {
         "INSERT INTO t VALUES (1, 1), (2, 2)",
     ];
     run(c, &setup).await;
-    ctl_ok(
-        cluster,
-        &[&["reshard", "start", "--wait"][..], &TO_S2].concat(),
-    );
+    ctl_ok(cluster, &[&["reshard", "start"][..], &TO_S2].concat());
     jobs(cluster)[0]["job"].to_string()
 }
 
@@ -58,7 +55,7 @@ async fn direct_writes_logged_without_keys_restart_the_backfill() {
         let job = start_job(&cluster, &mut c).await;
         let mut direct = connect(cluster.shard_port).await;
         run(&mut direct, &[&["USE m"], statements].concat()).await;
-        ctl_ok(&cluster, &["reshard", "cutover", &job]);
+        ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
         wait(&cluster, "cutover", |jobs| jobs[0]["phase"] == "cut_over");
         let rows: Vec<(u32, u32)> = c.query("SELECT * FROM t ORDER BY id").await.unwrap();
         assert_eq!(rows, expected, "{statements:?}");
@@ -92,7 +89,7 @@ async fn exchanged_partitions_and_binlog_filters_prevent_resharding() {
         let (code, text) = error_of(&mut c, exchange).await;
         assert!(code == 1205 && text.contains("resharding job"), "{text}");
         run(&mut direct, &["USE m", direct_ddl]).await;
-        ctl_ok(&cluster, &["reshard", "cutover", &job]);
+        ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
         wait(&cluster, direct_ddl, |jobs| {
             assert_ne!(jobs[0]["phase"], "cut_over", "{direct_ddl}");
             jobs[0]["last_error"]

@@ -59,7 +59,7 @@ async fn plan_estimates_duration_and_a_full_target_is_refused() {
         "{text}"
     );
     let start = [
-        &["reshard", "start", "--rows-per-second", "1000"][..],
+        &["reshard", "start", "--no-wait", "--rows-per-second", "1000"][..],
         &TO_S2,
     ]
     .concat();
@@ -87,7 +87,14 @@ async fn shadow_table_that_differs_blocks_cutover() {
         "UPDATE @ SET a = 'x', b = 'y,z' WHERE id = 7",
     ] {
         // The backfill pauses after the first 5,000 rows until its rate limit is lifted.
-        let start = ["reshard", "start", "--auto", "--rows-per-second", "1"];
+        let start = [
+            "reshard",
+            "start",
+            "--no-wait",
+            "--auto",
+            "--rows-per-second",
+            "1",
+        ];
         ctl_ok(&cluster, &[&start[..], &TO_S2].concat());
         wait(&cluster, corruption, |j: &[Value]| {
             j[0]["tables"][0]["copied"].as_u64() > Some(0)

@@ -54,6 +54,7 @@ async fn worker_runs_the_job_and_a_proxy_takes_over() {
     let slowly = [
         "reshard",
         "start",
+        "--no-wait",
         "--spread",
         "--auto",
         "--rows-per-second",

@@ -372,7 +372,13 @@ async fn migrations_leave_correct_results() {
     };
     ctl_ok(
         &many.first,
-        &["reshard", "rollback", &job_of_table().unwrap(), "--yes"],
+        &[
+            "reshard",
+            "rollback",
+            "--no-wait",
+            &job_of_table().unwrap(),
+            "--yes",
+        ],
     );
     eventually("the rollback has ended", async || job_of_table().is_none()).await;
     assert_view_is_current();

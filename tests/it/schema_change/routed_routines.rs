@@ -400,17 +400,7 @@ async fn adopted_routines_follow_their_table_through_resharding() {
     )
     .await;
     ctl_ok(&cluster, &["database", "import", "bank", "--from", "s1"]);
-    let start = |rule| {
-        [
-            "reshard",
-            "start",
-            "--auto",
-            "--wait",
-            "--rule",
-            "bank.acct",
-            rule,
-        ]
-    };
+    let start = |rule| ["reshard", "start", "--auto", "--rule", "bank.acct", rule];
     refused(
         &cluster,
         &start("HASH (id)"),

@@ -307,16 +307,13 @@ async fn triggers_survive_resharding() {
     assert_triggers_fire(&mut c, 200).await;
 
     for what in [&["--spread"][..], &["--drain", "s1"]] {
-        ctl_ok(
-            &cluster,
-            &[&["reshard", "start", "--auto", "--wait"], what].concat(),
-        );
+        ctl_ok(&cluster, &[&["reshard", "start", "--auto"], what].concat());
         assert_triggers_fire(&mut c, 300 + 100 * what.len() as u32).await;
         let now = on_shards(&cluster, 3, "tr").await;
         assert_eq!(now, vec![all[0].clone(); 3], "{what:?}");
         for job in json(&cluster, &["reshard", "status"]).as_array().unwrap() {
             let job = job["job"].to_string();
-            ctl_ok(&cluster, &["reshard", "finish", &job, "--yes"]);
+            ctl_ok(&cluster, &["reshard", "finish", "--no-wait", &job, "--yes"]);
         }
         eventually("the resharding job is removed", async || {
             json(&cluster, &["reshard", "status"])

@@ -107,11 +107,18 @@ async fn operators_control_only_the_jobs_that_they_could_start() {
     };
     let location = dir.join("backups").display().to_string();
     let elsewhere = dir.join("elsewhere").display().to_string();
-    cluster.ctl(&["backup", "create", "--to", &location, "--wait"]);
+    cluster.ctl(&["backup", "create", "--to", &location]);
     cluster.ctl(&["backup", "schedule", "--no-archive"]);
     assert_refused(&unfinished("run the backup schedule"));
     // At this rate a backup takes minutes.
-    let slow_backup = ["backup", "create", "--max-rate", "0.001", "--to"];
+    let slow_backup = [
+        "backup",
+        "create",
+        "--no-wait",
+        "--max-rate",
+        "0.001",
+        "--to",
+    ];
     let mut conn = connect(server.port).await;
     let large = "CREATE TABLE d.t AS SELECT REPEAT('x', 500000) AS v";
     run(&mut conn, &["CREATE DATABASE d", large]).await;

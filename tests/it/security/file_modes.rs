@@ -35,13 +35,7 @@ fn files_with_password_hashes_are_private() {
     let location = cluster.dir.join("backups");
     // A location with other content keeps its own mode.
     std::fs::create_dir_all(location.join("lost+found")).unwrap();
-    let backup = [
-        "backup",
-        "create",
-        "--wait",
-        "--to",
-        location.to_str().unwrap(),
-    ];
+    let backup = ["backup", "create", "--to", location.to_str().unwrap()];
     ctl_ok(&cluster, &backup);
     assert_eq!(exposed(&cluster.dir), [""; 0]);
 

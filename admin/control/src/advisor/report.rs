@@ -50,10 +50,7 @@ pub(super) fn rules_file(advice: &ShardingAdvice) -> String {
         "",
         &format!("Sharding rules for the database {name}. Review them, then run:"),
     );
-    out.comment(
-        "  ",
-        &format!("shardctl reshard start {name} --rules FILE --wait"),
-    );
+    out.comment("  ", &format!("shardctl reshard start {name} --rules FILE"));
     out.section("Obstacles:", advice.obstacles.iter().cloned());
     if advice.obstacles.is_empty() {
         out.line("--");

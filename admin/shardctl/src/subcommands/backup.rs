@@ -5,11 +5,11 @@ mod listing;
 
 pub(crate) use arguments::Verb;
 
-use super::job;
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
+use crate::job_wait::{JobCommand, Until};
 use crate::output::{confirm, json};
-use crate::transfer::{ByteBar, POLL_INTERVAL, destination};
+use crate::transfer::{ByteBar, destination};
 use crate::{CliError, CliResult};
 use admin_types::backup::BackupCommand;
 use admin_types::command::AdminCommand;
@@ -46,7 +46,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             backup,
             from,
             max_rate,
-            no_wait,
+            wait,
             options,
         } => {
             let warning = if let Some(repository) = open(from).await? {
@@ -63,7 +63,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                     backup,
                     bytes_per_second,
                 };
-                if !run_job(client, command, !no_wait, options).await? {
+                if !run_job(client, command, *wait, options).await? {
                     return Ok(0);
                 }
                 overview(client, from).await?.warning
@@ -77,8 +77,9 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             backup,
             from,
             force,
+            wait,
             options,
-        } => delete(client, backup, from, *force, options).await,
+        } => delete(client, backup, from, *force, *wait, options).await,
         Verb::Extract {
             backup,
             shard,
@@ -129,49 +130,29 @@ async fn backup_jobs(client: &Client) -> Result<Vec<JobView>, CliError> {
 async fn run_job(
     client: &Client,
     command: BackupCommand,
-    wait: bool,
+    wait: WaitOption,
     options: &ChangeOptions,
 ) -> Result<bool, CliError> {
-    let verb = match &command {
-        BackupCommand::CreateBackup { .. } => "back up",
-        BackupCommand::VerifyBackups { .. } => "verify",
-        _ => "delete",
-    };
-    let command = AdminCommand::Backup(command);
-    if !wait || options.dry_run {
-        return client.execute(command, options, None).await.map(|_| false);
+    let submitted =
+        JobCommand::submit(client, AdminCommand::Backup(command), options, None).await?;
+    if !wait.applies(options) {
+        return submitted.report(client).await.map(|_| false);
     }
-    let last = backup_jobs(client)
-        .await?
-        .iter()
-        .map(|view| view.job)
-        .max()
-        .unwrap_or(0);
-    client.submit(command, options, None).await?;
-    let is_own = |view: &JobView| view.job > last && view.description.starts_with(verb);
-    let own = backup_jobs(client).await?.into_iter().rfind(is_own);
-    let job = own.map_or(0, |view| view.job);
-    let bar = ByteBar::new(client.format);
-    loop {
-        let view = job::find(client, job).await?;
-        let stage = view.progress.split(':').next().unwrap_or_default();
-        bar.show(
-            &format!("{stage} {}", view.last_error),
-            view.bytes.unwrap_or_default(),
+    if submitted.jobs.is_empty() {
+        return Err(
+            "cannot find the job that was started; see `shardctl job list`"
+                .to_string()
+                .into(),
         );
-        match view.state.as_str() {
-            "running" => tokio::time::sleep(POLL_INTERVAL).await,
-            "completed" => return Ok(true),
-            "failed" => return Err(format!("job {job} failed: {}", view.last_error).into()),
-            state => return Err(format!("job {job} is {state}").into()),
-        }
     }
+    submitted.wait(client, Until::Completed).await?;
+    Ok(true)
 }
 
 async fn create(
     client: &Client,
     command: BackupCommand,
-    wait: bool,
+    wait: WaitOption,
     options: &ChangeOptions,
 ) -> CliResult {
     let given = match &command {
@@ -179,9 +160,6 @@ async fn create(
         _ => None,
     };
     if !run_job(client, command, wait, options).await? {
-        if client.format == Format::Table && !options.dry_run {
-            println!("Follow it with: shardctl job list");
-        }
         return Ok(0);
     }
     // With a schedule, the cluster lists only that repository.
@@ -236,6 +214,7 @@ async fn delete(
     name: &str,
     from: &RepositoryArgs,
     force: bool,
+    wait: WaitOption,
     options: &ChangeOptions,
 ) -> CliResult {
     confirm(
@@ -254,7 +233,7 @@ async fn delete(
             backup: name.into(),
             force,
         },
-        true,
+        wait,
         options,
     )
     .await?

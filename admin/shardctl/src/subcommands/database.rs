@@ -26,7 +26,7 @@ pub(crate) enum Verb {
     #[command(after_help = "Examples:\n  shardctl shard add old db1.example.com\n  \
         mysql -h proxy -e 'CREATE DATABASE IF NOT EXISTS shop DEFAULT SHARD old'\n  \
         shardctl database import shop --from old --users\n  \
-        shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto --wait")]
+        shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto")]
     Import {
         /// Database name.
         name: String,

@@ -1,20 +1,19 @@
 //! `shardctl index`: lists, verifies and rebuilds global unique indexes.
 
-use crate::cli::{ChangeOptions, Format};
+use crate::CliResult;
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
+use crate::job_wait::{JobCommand, Until, follow_index_jobs};
 use crate::output::{json, or_dash, table as print_table};
 use crate::subcommands::table::split;
-use crate::{CliError, CliResult};
 use admin_types::command::AdminCommand;
 use admin_types::index::{IndexVerification, IndexView, VerifyIndexesRequest};
-use admin_types::job::JobView;
 use clap::Subcommand;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Timeout for verifying one table.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The exit codes of `verify`, which are those of `inspect`.
 const EXIT_PARTIAL: u8 = 10;
 const EXIT_WRONG_ROWS: u8 = 20;
@@ -37,9 +36,8 @@ pub(crate) enum Verb {
     Rebuild {
         /// Table name, as database.table.
         table: String,
-        /// Return once the job has started.
-        #[arg(long)]
-        no_wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -51,50 +49,18 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         Verb::Verify { table } => verify(client, table.as_deref()).await,
         Verb::Rebuild {
             table,
-            no_wait,
+            wait,
             options,
         } => {
-            let jobs: Vec<JobView> = client.get("/v1/jobs").await?;
             let (database, table) = split(table)?;
             let command = AdminCommand::RebuildIndexes { database, table };
-            let code = client.execute(command, options, None).await?;
-            if !no_wait && !options.dry_run {
-                wait_for_jobs(client, jobs.iter().map(|view| view.job).max().unwrap_or(0)).await?;
+            let submitted = JobCommand::submit(client, command, options, None).await?;
+            if wait.applies(options) {
+                submitted.wait(client, Until::Completed).await?;
+                follow_index_jobs(client, submitted.previous_job).await?;
             }
-            Ok(code)
+            submitted.report(client).await
         }
-    }
-}
-
-/// Waits for the index jobs that are newer than job `after`, and prints their progress. Fails if one does.
-pub(crate) async fn wait_for_jobs(client: &Client, after: u64) -> Result<(), CliError> {
-    let mut shown = BTreeMap::new();
-    loop {
-        let mut jobs: Vec<JobView> = client.get("/v1/jobs").await?;
-        jobs.retain(|view| view.job > after && view.job_type == "index");
-        for view in jobs.iter().rev().filter(|_| client.format == Format::Table) {
-            let facts = [&view.state, &view.progress, &view.last_error];
-            let facts =
-                Vec::from_iter(facts.into_iter().filter(|f| !f.is_empty()).cloned()).join(", ");
-            if shown.insert(view.job, facts.clone()).as_ref() != Some(&facts) {
-                eprintln!("job {}: {}: {facts}", view.job, view.description);
-            }
-        }
-        if jobs
-            .iter()
-            .all(|view| view.ended_at_ms.is_some() || view.state == "paused")
-        {
-            let stopped = jobs
-                .iter()
-                .find(|view| !view.last_error.is_empty() || view.state == "paused");
-            return stopped.map_or(Ok(()), |view| {
-                let job = view.job;
-                let what = &view.description;
-                let why = &view.last_error;
-                Err(format!("job {job} did not {what}: {why}; see shardctl job show {job}").into())
-            });
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

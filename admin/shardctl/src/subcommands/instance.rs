@@ -1,14 +1,15 @@
 //! `shardctl instance`: adds, lists, removes and rebuilds replicas.
 
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
+use crate::job_wait::{JobCommand, Until, follow};
 use crate::output::{json, or_dash, table};
-use crate::replication::{Poller, Submitted, instances, say};
-use crate::{CliError, CliResult};
+use crate::replication::{Poller, Submitted, instances};
+use crate::summary::Summary;
+use crate::{CliError, CliResult, interrupt};
+use admin_types::command::AdminCommand;
 use admin_types::instance::{InstanceView, ReplicationCommand};
-use admin_types::job::JobView;
 use clap::Subcommand;
-use indicatif::{ProgressBar, ProgressStyle};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
@@ -37,9 +38,8 @@ pub(crate) enum Verb {
         /// The server's availability zone.
         #[arg(long)]
         zone: Option<String>,
-        /// Return without waiting until the replica replicates.
-        #[arg(long)]
-        no_wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -62,9 +62,8 @@ pub(crate) enum Verb {
         /// Rebuild it even if it is the last replica that acknowledges commits.
         #[arg(long)]
         force: bool,
-        /// Return without waiting until the replica replicates.
-        #[arg(long)]
-        no_wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -97,7 +96,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             host,
             port,
             zone,
-            no_wait,
+            wait,
             options,
         } => {
             let command = ReplicationCommand::AddInstance {
@@ -106,11 +105,14 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 port: *port,
                 zone: zone.clone().unwrap_or_default(),
             };
-            let submitted = Submitted::new(client, command, options, None).await?;
-            if !options.dry_run && !no_wait {
-                wait_until_ready(client, &format!("{host}:{port}")).await?;
+            let command = AdminCommand::Replication(command);
+            let added = Summary::of(&command).message(options.dry_run);
+            let submitted = JobCommand::submit(client, command, options, None).await?;
+            if !wait.applies(options) {
+                return submitted.report(client).await;
             }
-            submitted.finish(client)
+            wait_until_ready(client, &format!("{host}:{port}")).await?;
+            submitted.report_as(client, &added).await
         }
         Verb::Remove {
             name,
@@ -120,9 +122,9 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         Verb::Rebuild {
             name,
             force,
-            no_wait,
+            wait,
             options,
-        } => rebuild(client, name, (*force, *no_wait), options).await,
+        } => rebuild(client, name, *force, *wait, options).await,
         Verb::Set {
             name,
             zone,
@@ -198,7 +200,8 @@ async fn remove(client: &Client, name: &str, force: bool, options: &ChangeOption
 async fn rebuild(
     client: &Client,
     name: &str,
-    (force, no_wait): (bool, bool),
+    force: bool,
+    wait: WaitOption,
     options: &ChangeOptions,
 ) -> CliResult {
     let found = find(client, name).await?;
@@ -216,68 +219,44 @@ async fn rebuild(
     // A primary is refused anyway.
     let question = (!view.is_primary()).then(|| format!("This deletes {loss}."));
     if question.is_some() && (options.dry_run || options.yes) {
-        say(client, &format!("note: rebuilding deletes {loss}"));
+        client.say(&format!("note: rebuilding deletes {loss}"));
     }
     let instance = view.name;
     let command = ReplicationCommand::RebuildInstance { instance, force };
-    let submitted = Submitted::new(client, command, options, question.as_deref()).await?;
-    if options.dry_run || no_wait {
-        return submitted.finish(client);
+    let command = AdminCommand::Replication(command);
+    let submitted = JobCommand::submit(client, command, options, question.as_deref()).await?;
+    if !wait.applies(options) {
+        return submitted.report(client).await;
     }
     wait_until_ready(client, name).await?;
-    if client.format == Format::Json {
-        return submitted.finish(client);
-    }
-    println!("Rebuilt instance {name}.");
-    Ok(0)
+    submitted
+        .report_as(client, &format!("Rebuilt instance {name}."))
+        .await
 }
 
 /// Shows the progress of provisioning, and waits until the replica replicates and acknowledges as intended.
 async fn wait_until_ready(client: &Client, name: &str) -> Result<(), CliError> {
-    let style = ProgressStyle::with_template("{prefix} {bar:32} {bytes} of {total_bytes}  {msg}");
-    let style = style.map_err(|e| e.to_string())?.progress_chars("##-");
-    let bar = ProgressBar::new(1).with_style(style);
     let mut poller = Poller::new();
-    let mut job = None;
     let mut least_lag_ms = u64::MAX;
     loop {
         let view = find(client, name).await?;
-        if let Some(progress) = view.as_ref().and_then(|v| v.provisioning.as_ref()) {
-            job = Some(progress.job);
-            if view.as_ref().is_some_and(|v| !v.error.is_empty()) {
-                check_completed(client, progress.job).await?;
-            }
-        } else if let Some(job) = job.take() {
-            check_completed(client, job).await?;
-        }
         let view =
             view.ok_or_else(|| format!("{name} is no longer an instance; see `shardctl audit`"))?;
         let status = format!("{} is {}", view.name, view.status());
         if view.ready {
-            bar.finish_and_clear();
-            say(client, &format!("Instance {} is replicating.", view.name));
+            client.say(&format!("Instance {} is replicating.", view.name));
             return Ok(());
         }
         if view.errant.is_some() {
             return Err(status.into());
         }
-        bar.set_prefix(view.name.clone());
         if let Some(progress) = &view.provisioning {
-            // A job without errors may be busy with one large table or index.
-            if view.error.is_empty() && !progress.stage.is_empty() {
-                poller.progressed();
-            }
-            bar.set_length(progress.total_bytes.max(progress.done_bytes).max(1));
-            bar.set_position(progress.done_bytes);
-            let message = format!("{} {}", progress.stage, view.error);
-            // A stage may ask the user to act, so it is also shown without a terminal.
-            if bar.is_hidden() && !progress.stage.is_empty() && bar.message() != message {
-                say(client, &format!("{}: {}", view.name, message.trim_end()));
-            }
-            bar.set_message(message);
-        } else {
-            bar.set_message(view.status());
+            follow(client, [(progress.job, Until::Completed)].into()).await?;
+            poller.progressed();
         }
+        interrupt::set_notice(format!(
+            "{name} keeps catching up; see `shardctl instance list`"
+        ));
         if let Some(lag_ms) = view
             .lag_ms
             .filter(|ms| view.replicating && *ms < least_lag_ms)
@@ -286,30 +265,5 @@ async fn wait_until_ready(client: &Client, name: &str) -> Result<(), CliError> {
             poller.progressed();
         }
         poller.pause(&status).await?;
-    }
-}
-
-/// Fails if a provisioning job is paused, or has ended without completing.
-async fn check_completed(client: &Client, job: u64) -> Result<(), CliError> {
-    let jobs: Vec<JobView> = client.get("/v1/jobs").await?;
-    if let Some(paused) = jobs.iter().find(|j| j.job == job && j.state == "paused") {
-        let why = &paused.last_error;
-        return Err(format!(
-            "provisioning job {job} is paused: {why}; then run `shardctl job resume {job}`"
-        )
-        .into());
-    }
-    match jobs
-        .iter()
-        .find(|j| j.job == job && j.ended_at_ms.is_some())
-    {
-        Some(ended) if ended.state != catalog::job_history::JobOutcome::Completed.name() => {
-            Err(format!(
-                "provisioning job {job} {}: {}",
-                ended.state, ended.last_error
-            )
-            .into())
-        }
-        _ => Ok(()),
     }
 }

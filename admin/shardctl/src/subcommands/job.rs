@@ -1,20 +1,16 @@
 //! `shardctl job`: lists and controls resharding, DDL and import jobs.
 
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
+use crate::job_wait::{JobCommand, Until};
 use crate::output::{confirm, json, or_dash, table, time};
 use crate::{CliError, CliResult};
 use admin_types::command::AdminCommand;
 use admin_types::job::{JobPart, JobRequest, JobView};
 use clap::Subcommand;
-use std::time::Duration;
-use supervisor::Backoff;
 
 /// The width of a description in the job list, in characters.
 const DESCRIPTION_CHARS: usize = 60;
-/// How long `cancel` waits for the job to end.
-const CANCEL_WAIT: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
@@ -51,6 +47,8 @@ pub(crate) enum Verb {
         #[arg(long)]
         force: bool,
         #[command(flatten)]
+        wait: WaitOption,
+        #[command(flatten)]
         options: ChangeOptions,
     },
 }
@@ -71,6 +69,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         Verb::Cancel {
             job,
             force,
+            wait,
             options,
         } => {
             let mut request = JobRequest::Cancel;
@@ -80,42 +79,31 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 confirm(&question, options.yes || options.dry_run)?;
                 request = JobRequest::ForceCancel;
             }
-            let code = client
-                .execute(control(*job, request), options, None)
-                .await?;
-            if options.dry_run {
-                return Ok(code);
-            }
-            await_cancellation(client, *job).await
+            cancel(client, *job, request, *wait, options).await
         }
     }
 }
 
-pub(crate) async fn find(client: &Client, job: u64) -> Result<JobView, CliError> {
+async fn find(client: &Client, job: u64) -> Result<JobView, CliError> {
     let all: Vec<JobView> = client.get("/v1/jobs").await?;
     let found = all.into_iter().find(|view| view.job == job);
     found.ok_or_else(|| format!("there is no job {job}; see shardctl job list").into())
 }
 
-/// Waits for the result of a cancellation, which can lose the race against the job.
-async fn await_cancellation(client: &Client, job: u64) -> CliResult {
-    let mut retries = Backoff::fixed(POLL_INTERVAL).within(CANCEL_WAIT);
-    loop {
-        let view = find(client, job).await?;
-        let why = match view.state.as_str() {
-            "cancelled" | "failed" | "rolled back" => {
-                if client.format == Format::Table {
-                    println!("Job {job} has ended: {}.", view.state);
-                }
-                return Ok(0);
-            }
-            "completed" => "it completed first".to_string(),
-            "paused" => view.last_error,
-            _ if retries.wait().await => continue,
-            _ => format!("it is still ending; follow it with shardctl job show {job}"),
-        };
-        return Err(format!("job {job} is not cancelled: {why}").into());
+/// Requests a cancellation and waits for its result, because it can lose the race against the job.
+pub(super) async fn cancel(
+    client: &Client,
+    job: u64,
+    request: JobRequest,
+    wait: WaitOption,
+    options: &ChangeOptions,
+) -> CliResult {
+    let command = AdminCommand::ControlJob { job, request };
+    let submitted = JobCommand::submit(client, command, options, None).await?;
+    if wait.applies(options) {
+        submitted.wait(client, Until::Cancelled).await?;
     }
+    submitted.report(client).await
 }
 
 async fn list(client: &Client, limit: usize) -> CliResult {

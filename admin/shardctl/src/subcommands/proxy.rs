@@ -32,7 +32,7 @@ pub(crate) enum Verb {
     },
     /// Drain a proxy, for example before an upgrade: refuse new connections and close idle ones.
     #[command(
-        after_help = "Examples:\n  shardctl proxy drain proxy1 --wait\n  shardctl proxy drain proxy1 --undo"
+        after_help = "Examples:\n  shardctl proxy drain proxy1\n  shardctl proxy drain proxy1 --undo"
     )]
     Drain(drain::DrainArgs),
     /// Declare a proxy process dead: revoke its shard accounts and reassign its jobs.

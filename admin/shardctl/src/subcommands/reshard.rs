@@ -2,15 +2,14 @@
 
 mod advice;
 mod history;
-mod progress;
 mod start;
 
-pub(crate) use progress::wait_until_finished;
-pub(crate) use start::start_and_wait;
+pub(crate) use start::submit;
 
 use crate::CliResult;
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
+use crate::job_wait::{JobCommand, Until, follow, follow_index_jobs};
 use crate::output::{json, or_dash, table};
 use crate::subcommands::advise::read_rules_file;
 use admin_types::command::AdminCommand;
@@ -22,7 +21,7 @@ use catalog::DayWindow;
 use catalog::job_history::JobRecord;
 use catalog::reshard::Goal;
 use clap::{Args, Subcommand};
-use start::{start, submit};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Arguments that select the rows to move. Exactly one is required.
@@ -235,24 +234,22 @@ pub(crate) enum Verb {
     /// Show the load and size of each table group by shard, and suggest how to balance them.
     Advise,
     /// Start a resharding job; the tables stay readable and writable.
-    #[command(
-        after_help = "Examples:\n  shardctl reshard start --spread --auto --wait\n  \
-        shardctl reshard start --drain s3 s4 --auto --wait --yes\n  \
+    ///
+    /// Waits until the job is ready for its cutover, or with --auto until it has cut over.
+    #[command(after_help = "Examples:\n  shardctl reshard start --spread --auto\n  \
+        shardctl reshard start --drain s3 s4 --auto --yes\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto\n  \
-        shardctl reshard start shop --rules shop.sql --wait\n  \
+        shardctl reshard start shop --rules shop.sql\n  \
         shardctl reshard start --partition shop.orders p2019 s4\n  \
-        shardctl reshard start --key shop.orders 4711 s4 --auto --wait"
-    )]
+        shardctl reshard start --key shop.orders 4711 s4 --auto")]
     Start {
         #[command(flatten)]
         operation: ReshardArgs,
         /// Cut over as soon as all rows are copied, without waiting for `shardctl reshard cutover`.
         #[arg(long)]
         auto: bool,
-        /// Show progress and wait for the cutover (without --auto: until the job is ready for it). Fails if
-        /// the job is cancelled or rolled back meanwhile.
-        #[arg(long)]
-        wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         limits: LimitArgs,
         #[command(flatten)]
@@ -272,9 +269,8 @@ pub(crate) enum Verb {
     Cutover {
         /// Resharding job id.
         job: u64,
-        /// Wait until the cutover is complete.
-        #[arg(long)]
-        wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -283,6 +279,8 @@ pub(crate) enum Verb {
         /// Resharding job id.
         job: u64,
         #[command(flatten)]
+        wait: WaitOption,
+        #[command(flatten)]
         options: ChangeOptions,
     },
     /// Close the rollback window and drop the old tables.
@@ -290,12 +288,16 @@ pub(crate) enum Verb {
         /// Resharding job id.
         job: u64,
         #[command(flatten)]
+        wait: WaitOption,
+        #[command(flatten)]
         options: ChangeOptions,
     },
     /// Cancel a job that has not cut over, and drop its shadow tables.
     Cancel {
         /// Resharding job id.
         job: u64,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -349,31 +351,29 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             options,
         } => {
             let command = operation.to_command(*auto, limits.to_change(None))?;
-            start(client, command, *wait, options).await
+            if options.dry_run {
+                return client.execute(command, options, None).await;
+            }
+            let submitted = submit(client, command, options).await?;
+            if wait.applies(options) {
+                wait_with_indexes(client, &submitted, Until::Goal).await?;
+            }
+            submitted.report(client).await
         }
         Verb::Status { job, watch } => status(client, *job, *watch).await,
         Verb::History => history::show(client).await,
-        Verb::Cutover { job, wait, options } if *wait && !options.dry_run => {
-            let goal = Goal::CutOver;
-            let command = AdminCommand::SetReshardGoal { job: *job, goal };
-            submit(client, command, options).await?;
-            progress::watch(client, &[*job], progress::Until::Goal).await
+        Verb::Cutover { job, wait, options } => {
+            set_goal(client, *job, Goal::CutOver, *wait, options).await
         }
-        Verb::Cutover { job, options, .. } => {
-            set_goal(client, *job, Goal::CutOver, options, None).await
+        Verb::Rollback { job, wait, options } => {
+            set_goal(client, *job, Goal::RolledBack, *wait, options).await
         }
-        Verb::Rollback { job, options } => {
-            set_goal(client, *job, Goal::RolledBack, options, None).await
+        Verb::Finish { job, wait, options } => {
+            set_goal(client, *job, Goal::Finished, *wait, options).await
         }
-        Verb::Finish { job, options } => {
-            let confirmation = "This drops the old tables; the job can no longer be rolled back.";
-            set_goal(client, *job, Goal::Finished, options, Some(confirmation)).await
-        }
-        Verb::Cancel { job, options } => {
+        Verb::Cancel { job, wait, options } => {
             let job = find(client, *job).await?.job;
-            let request = JobRequest::Cancel;
-            let command = AdminCommand::ControlJob { job, request };
-            client.execute(command, options, None).await
+            super::job::cancel(client, job, JobRequest::Cancel, *wait, options).await
         }
         Verb::Pause { job, options } => set_limits(client, *job, paused(true), options).await,
         Verb::Resume { job, options } => set_limits(client, *job, paused(false), options).await,
@@ -389,11 +389,38 @@ async fn set_goal(
     client: &Client,
     job: u64,
     goal: Goal,
+    wait: WaitOption,
     options: &ChangeOptions,
-    confirmation: Option<&str>,
 ) -> CliResult {
+    let question = "This drops the old tables; the job can no longer be rolled back.";
+    let confirmation = (goal == Goal::Finished).then_some(question);
     let command = AdminCommand::SetReshardGoal { job, goal };
-    client.execute(command, options, confirmation).await
+    let submitted = JobCommand::submit(client, command, options, confirmation).await?;
+    if wait.applies(options) {
+        wait_with_indexes(client, &submitted, awaited_state(goal)).await?;
+    }
+    submitted.report(client).await
+}
+
+fn awaited_state(goal: Goal) -> Until {
+    match goal {
+        Goal::Ready | Goal::CutOver => Until::Goal,
+        Goal::RolledBack => Until::RolledBack,
+        Goal::Finished => Until::Ended,
+    }
+}
+
+/// Waits for resharding jobs, and for the index jobs that their cutover or rollback starts.
+async fn wait_with_indexes(
+    client: &Client,
+    submitted: &JobCommand,
+    until: Until,
+) -> Result<(), crate::CliError> {
+    submitted.wait(client, until).await?;
+    if submitted.jobs.is_empty() {
+        return Ok(());
+    }
+    follow_index_jobs(client, submitted.previous_job).await
 }
 
 async fn set_limits(
@@ -425,11 +452,24 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
     let mut all = list(client).await?;
     all.retain(|r| job.is_none_or(|j| j == r.job));
     if watch {
-        let jobs = job.map_or_else(|| all.iter().map(|r| r.job).collect(), |job| vec![job]);
-        let is_cancelled = |r: &&ReshardView| matches!(r.goal, Goal::RolledBack | Goal::Finished);
-        let cancelled: Vec<u64> = all.iter().filter(is_cancelled).map(|r| r.job).collect();
-        return progress::watch_with_cancelled(client, &jobs, &cancelled, progress::Until::Goal)
-            .await;
+        let mut jobs =
+            BTreeMap::from_iter(all.iter().map(|view| (view.job, awaited_state(view.goal))));
+        if let Some(ended) = job.filter(|_| all.is_empty()) {
+            let history = fetch_history(client).await?;
+            if !history.iter().any(|record| record.job.0 == ended) {
+                let text = format!(
+                    "resharding job {ended} does not exist; see `shardctl reshard history`"
+                );
+                return Err(text.into());
+            }
+            jobs.insert(ended, Until::Goal);
+        }
+        follow(client, jobs.clone()).await?;
+        if let Some(first) = jobs.keys().next() {
+            follow_index_jobs(client, *first).await?;
+        }
+        all = list(client).await?;
+        all.retain(|view| jobs.contains_key(&view.job));
     }
     if client.format == Format::Json {
         return json(&all);

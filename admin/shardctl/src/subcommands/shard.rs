@@ -3,11 +3,12 @@
 mod add;
 mod primary;
 
-use crate::CliResult;
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
+use crate::job_wait::{JobCommand, Until, follow_index_jobs};
 use crate::output::{confirm, json, table};
 use crate::subcommands::reshard;
+use crate::{CliError, CliResult};
 use admin_types::command::AdminCommand;
 use admin_types::reshard::{LimitChange, ReshardOperation};
 use admin_types::shard::ShardView;
@@ -45,6 +46,8 @@ pub(crate) enum Verb {
         #[arg(long)]
         pause_ms_max: Option<u32>,
         #[command(flatten)]
+        wait: WaitOption,
+        #[command(flatten)]
         options: ChangeOptions,
     },
     #[command(flatten)]
@@ -81,8 +84,9 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             names,
             drain,
             pause_ms_max,
+            wait,
             options,
-        } => remove(client, names, (*drain, *pause_ms_max), options).await,
+        } => remove(client, names, *drain, *pause_ms_max, *wait, options).await,
         Verb::Primary(verb) => primary::run(client, verb).await,
         Verb::Disable { name, options } => {
             let name = name.clone();
@@ -139,9 +143,20 @@ fn removal_question(names: &[String], drain: bool, known: &[ShardView]) -> Strin
 async fn remove(
     client: &Client,
     names: &[String],
-    (drain, pause_ms_max): (bool, Option<u32>),
+    drain: bool,
+    pause_ms_max: Option<u32>,
+    wait: WaitOption,
     options: &ChangeOptions,
 ) -> CliResult {
+    let has_several_jobs = drain || names.len() > 1;
+    if wait.no_wait && has_several_jobs {
+        let text = "--no-wait cannot start one job after another: move the rows with `shardctl reshard start \
+            --drain`, then remove one shard at a time";
+        return Err(CliError {
+            text: text.to_string(),
+            code: 2,
+        });
+    }
     let known: Vec<ShardView> = client.get("/v1/shards").await?;
     check_removable(names, &known)?;
     if !options.dry_run {
@@ -151,6 +166,11 @@ async fn remove(
         yes: !options.dry_run,
         ..options.clone()
     };
+    if has_several_jobs && !options.dry_run {
+        client.say("note: this runs one job after another; if you interrupt it, repeat it later");
+    }
+    let mut result: Option<JobCommand> = None;
+    // Returns true if the step is complete.
     let mut run_job = async |operation, rollback_window_s| {
         let limits = LimitChange {
             rollback_window_s,
@@ -163,18 +183,30 @@ async fn remove(
             limits,
             external: Default::default(),
         };
-        let done = reshard::start_and_wait(client, command, &options).await;
+        if options.dry_run {
+            return client.execute(command, &options, None).await.map(|_| false);
+        }
+        let mut submitted = reshard::submit(client, command, &options).await?;
+        if wait.no_wait && !submitted.jobs.is_empty() {
+            return submitted.report(client).await.map(|_| false);
+        }
+        submitted.wait(client, Until::Completed).await?;
+        follow_index_jobs(client, submitted.previous_job).await?;
         // The first step changed the epoch.
         options.expected_epoch = None;
-        done.map(|_| options.dry_run)
+        if let Some(earlier) = result.take() {
+            submitted.jobs.extend(earlier.jobs);
+        }
+        result = Some(submitted);
+        Ok::<bool, CliError>(true)
     };
     let has_rows = |name: &String| known.iter().any(|s| s.name == *name && s.own_tables > 0);
     if drain && names.iter().any(has_rows) {
         // Drain all shards in one job, so that no row moves twice. There is no rollback window, because a
         // rollback would need the shards.
         let shards = names.to_vec();
-        let is_dry_run = run_job(ReshardOperation::Drain { shards }, Some(0)).await?;
-        if is_dry_run {
+        let is_complete = run_job(ReshardOperation::Drain { shards }, Some(0)).await?;
+        if !is_complete {
             return Ok(0);
         }
     }
@@ -183,8 +215,8 @@ async fn remove(
     names.sort_by_key(|name| drain || !has_rows(name));
     for name in names {
         let shard = name.clone();
-        let is_dry_run = run_job(ReshardOperation::Remove { shard }, None).await?;
-        if client.format == Format::Table && !is_dry_run {
+        let is_complete = run_job(ReshardOperation::Remove { shard }, None).await?;
+        if client.format == Format::Table && is_complete {
             if known.iter().any(|s| s.external && s.name == name) {
                 println!("Removed external server {name}.")
             } else {
@@ -192,7 +224,10 @@ async fn remove(
             }
         }
     }
-    Ok(0)
+    match result {
+        Some(result) if client.format == Format::Json => result.report(client).await,
+        _ => Ok(0),
+    }
 }
 
 fn show_shards(client: &Client, list: Vec<ShardView>) -> CliResult {

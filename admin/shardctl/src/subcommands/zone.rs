@@ -4,7 +4,7 @@ use crate::CliResult;
 use crate::cli::{ChangeOptions, Format};
 use crate::client::Client;
 use crate::output::{json, table};
-use crate::replication::{Submitted, instances, say};
+use crate::replication::{Submitted, instances};
 use admin_types::instance::{InstanceView, ReplicationCommand};
 use clap::Subcommand;
 use serde::Serialize;
@@ -119,12 +119,9 @@ async fn evacuate(client: &Client, zone: &str, options: &ChangeOptions) -> CliRe
         };
         let switchover = Submitted::new(client, command, &options, None).await?;
         if options.dry_run {
-            say(
-                client,
-                &format!("note: shard {shard} would be switched over"),
-            );
+            client.say(&format!("note: shard {shard} would be switched over"));
         } else {
-            say(client, &switchover.new_primary(client, &shard).await?);
+            client.say(&switchover.new_primary(client, &shard).await?);
         }
     }
     match instances(client).await?.into_iter().find(is_left) {

@@ -274,7 +274,13 @@ async fn kills_during_build_and_resharding(mode: &'static str) {
         .await;
     for (seed, rule) in [(0, "HASH (k)"), (10, "HASH (id)")] {
         under_load(&mut bed, seed, async |bed, _, victim| {
-            let start = ["reshard", "start", "--auto", crate::reshard::LONG_PAUSE];
+            let start = [
+                "reshard",
+                "start",
+                "--no-wait",
+                "--auto",
+                crate::reshard::LONG_PAUSE,
+            ];
             ctl_ok(
                 &bed.cluster,
                 &[&start[..], &["--rule", "bank.member", rule]].concat(),

@@ -86,7 +86,14 @@ pub async fn check_placement(c: &mut Conn, s2: &mut Conn, ctl: Ctl<'_>) {
         run(c, &[&create]).await;
         fill(c, n).await;
         let (code, output) = ctl(&[
-            "start", "--auto", LONG_PAUSE, what[0], &table, what[1], "s2",
+            "start",
+            "--no-wait",
+            "--auto",
+            LONG_PAUSE,
+            what[0],
+            &table,
+            what[1],
+            "s2",
         ]);
         assert!(
             code == 0 && output.contains("method: row move"),
@@ -111,7 +118,10 @@ pub async fn check_placement(c: &mut Conn, s2: &mut Conn, ctl: Ctl<'_>) {
         assert!((1..=ROWS as usize).contains(&moved.len()), "{case:?}");
     }
     for job in jobs {
-        assert_eq!(ctl(&["rollback", &job["job"].to_string()]).0, 0);
+        assert_eq!(
+            ctl(&["rollback", "--no-wait", &job["job"].to_string()]).0,
+            0
+        );
     }
     job_when(ctl, Value::is_null);
     for (n, case) in CASES.iter().enumerate() {

@@ -166,7 +166,13 @@ async fn fail_over_during_cutover(cluster: &Cluster) {
         &["SET sql_log_bin = 0", "DO GET_LOCK('hold', 0)", hold],
     )
     .await;
-    let begin = ["reshard", "start", "--auto", "--pause-ms-max=600000"];
+    let begin = [
+        "reshard",
+        "start",
+        "--no-wait",
+        "--auto",
+        "--pause-ms-max=600000",
+    ];
     ctl_ok(cluster, &[&begin[..], &MOVE].concat());
     let moved = "SELECT COUNT(*) FROM bank.account WHERE tenant = 0";
     let has_moved = async || number(&mut s1, moved).await == 0 && number(&mut s2, moved).await > 0;
@@ -209,7 +215,7 @@ async fn tenant_moves_without_client_errors_and_survives_a_failover() {
         assert_ledger(&mut c, transfers).await;
         let job = jobs(&cluster)[0]["job"].to_string();
         let roll_back = || {
-            ctl_ok(&cluster, &["reshard", "rollback", &job]);
+            ctl_ok(&cluster, &["reshard", "rollback", "--no-wait", &job]);
             wait(&cluster, "rollback", |jobs| jobs.is_empty());
         };
         transfers += under_load(proxy.port, back, roll_back).await;

@@ -117,7 +117,7 @@ async fn a_rebuild_survives_a_failover() {
             .iter()
             .any(|s| s.1.as_deref() == Some(postponed[1]))
     );
-    ctl_ok(&cluster, &["reshard", "cutover", &job]);
+    ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
     assert_eq!(alter.await.unwrap(), Ok(()));
     until_writable(&cluster).await;
     let shown: Vec<String> = c.query("SELECT ABS(v) FROM d.t ORDER BY id").await.unwrap();

@@ -36,7 +36,15 @@ async fn kill_and_cancel_leave_the_table_alone(cluster: &Cluster, c: &mut Conn) 
     job_when(cluster, "the job is gone", Value::is_null).await;
 
     let alter = spawn(cluster.port, &[POSTPONE, WIDEN]);
-    ctl_ok(cluster, &["reshard", "cancel", &until_ready(cluster).await]);
+    ctl_ok(
+        cluster,
+        &[
+            "reshard",
+            "cancel",
+            "--no-wait",
+            &until_ready(cluster).await,
+        ],
+    );
     assert_eq!(alter.await.unwrap(), Err(1105));
     assert_eq!(types_on_shards(cluster, "t", "v").await, ["int", "int"]);
 }
@@ -58,7 +66,7 @@ async fn a_rollback_keeps_later_writes(cluster: &Cluster, c: &mut Conn) {
     let mut older = connect(cluster.port).await;
     run(&mut older, &["BEGIN", "INSERT INTO d.other VALUES (1)"]).await;
     run(c, &["UPDATE t SET v = 10 WHERE id = 1"]).await;
-    ctl_ok(cluster, &["reshard", "cutover", &job]);
+    ctl_ok(cluster, &["reshard", "cutover", "--no-wait", &job]);
     assert_eq!(alter.await.unwrap(), Ok(()));
     assert_eq!(
         types_on_shards(cluster, "t", "v").await,
@@ -72,7 +80,7 @@ async fn a_rollback_keeps_later_writes(cluster: &Cluster, c: &mut Conn) {
         &["ROLLBACK", "UPDATE d.t SET v = 20 WHERE id = 2"],
     )
     .await;
-    ctl_ok(cluster, &["reshard", "rollback", &job]);
+    ctl_ok(cluster, &["reshard", "rollback", "--no-wait", &job]);
     job_when(cluster, "the job is gone", Value::is_null).await;
     assert_eq!(types_on_shards(cluster, "t", "v").await, ["int", "int"]);
     assert_eq!(values(c).await, [10, 20, 3, 1000]);

@@ -1,10 +1,10 @@
 //! The arguments of `shardctl backup`.
 
-use crate::cli::ChangeOptions;
+use crate::cli::{ChangeOptions, WaitOption};
 use crate::transfer::parse_rate;
 use catalog::DayWindow;
 use catalog::backup::{BackupMethod, BackupOptions, BackupSchedule};
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) enum Verb {
     /// Take a consistent backup of all shards and the metadata, from replicas where there are any.
     #[command(
-        after_help = "Examples:\n  shardctl backup create --to /mnt/backups --wait\n  \
+        after_help = "Examples:\n  shardctl backup create --to /mnt/backups\n  \
         shardctl backup create --to s3://bucket/prod --key-file /etc/shardwright/backup.key --max-rate 50"
     )]
     Create {
@@ -20,9 +20,8 @@ pub(crate) enum Verb {
         to: DestinationArgs,
         #[command(flatten)]
         copy: CopyArgs,
-        /// Show the progress, and return when the backup is complete.
-        #[arg(long)]
-        wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -48,6 +47,7 @@ pub(crate) enum Verb {
         from: RepositoryArgs,
     },
     /// Read the stored files, compare their checksums, and look for gaps in the archive.
+    #[command(group(ArgGroup::new("local_or_job").args(["from", "no_wait"])))]
     Verify {
         /// Backup name; all backups and the archive by default.
         backup: Option<String>,
@@ -56,13 +56,13 @@ pub(crate) enum Verb {
         /// Read at most this many MiB per second; 0 for no limit.
         #[arg(long, value_name = "MIB", default_value = "0", value_parser = parse_rate)]
         max_rate: u64,
-        /// Return once the job has started.
-        #[arg(long, conflicts_with = "from")]
-        no_wait: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },
     /// Delete a backup.
+    #[command(group(ArgGroup::new("local_or_job").args(["from", "no_wait"])))]
     Delete {
         /// Backup name.
         backup: String,
@@ -71,6 +71,8 @@ pub(crate) enum Verb {
         /// Delete it even if archived restore points need it.
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        wait: WaitOption,
         #[command(flatten)]
         options: ChangeOptions,
     },

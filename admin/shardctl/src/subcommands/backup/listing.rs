@@ -38,9 +38,7 @@ pub(super) fn list(format: Format, overview: &BackupOverview) -> CliResult {
         return json(overview);
     }
     let Some(location) = &overview.location else {
-        println!(
-            "The cluster has no backup. Take one with: shardctl backup create --to DIRECTORY --wait"
-        );
+        println!("The cluster has no backup. Take one with: shardctl backup create --to DIRECTORY");
         return Ok(0);
     };
     let encryption = if overview.encrypted {

@@ -1,9 +1,9 @@
 //! `shardctl proxy drain`: takes a proxy out of service, and waits for its sessions to end.
 
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
 use crate::output::json;
-use crate::{CliError, CliResult};
+use crate::{CliError, CliResult, interrupt};
 use admin_types::command::AdminCommand;
 use admin_types::counters::CounterList;
 use clap::Args;
@@ -21,10 +21,9 @@ pub(crate) struct DrainArgs {
     /// Accept connections again.
     #[arg(long)]
     undo: bool,
-    /// Return only when the proxy has no sessions left.
-    #[arg(long, conflicts_with = "undo")]
-    wait: bool,
-    /// Fail if --wait takes longer than this. The proxy stays drained.
+    #[command(flatten)]
+    wait: WaitOption,
+    /// Fail if sessions are left after this time. The proxy stays drained.
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = humantime::parse_duration)]
     timeout: Duration,
     #[command(flatten)]
@@ -38,10 +37,15 @@ pub(super) async fn run(client: &Client, args: &DrainArgs) -> CliResult {
         incarnation: proxy.incarnation,
         draining: !args.undo,
     };
-    if !args.wait || args.options.dry_run {
+    if args.undo || !args.wait.applies(&args.options) {
         return client.execute(command, &args.options, None).await;
     }
     let response = client.submit(command, &args.options, None).await?;
+    interrupt::set_notice(format!("proxy {} keeps draining", proxy.name));
+    client.say(&format!(
+        "Waiting for the sessions of proxy {} to end.",
+        proxy.name
+    ));
     wait(client, proxy, args.timeout).await?;
     if client.format == Format::Json {
         return json(&response);

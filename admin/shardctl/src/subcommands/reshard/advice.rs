@@ -52,7 +52,7 @@ pub(super) async fn show(client: &Client) -> CliResult {
         }
         let one = advice.tables.split(", ").next().unwrap_or_default();
         if !advice.moves.is_empty() {
-            println!("  shardctl reshard start --spread {one} --by-load --auto --wait");
+            println!("  shardctl reshard start --spread {one} --by-load --auto");
         }
         if advice.is_uneven_in_size {
             println!(

@@ -1,9 +1,11 @@
 //! Starts resharding jobs, first finishing earlier jobs whose rollback window blocks them.
 
-use super::{fetch_history, list, progress};
+use super::list;
+use crate::CliError;
 use crate::cli::ChangeOptions;
 use crate::client::Client;
-use crate::{CliError, CliResult};
+use crate::job_wait::JobCommand;
+use crate::transfer::POLL_INTERVAL;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::reshard::ReshardView;
 use catalog::reshard::Goal;
@@ -15,75 +17,15 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(600);
 /// How long after a cutover a job may still report the error of an earlier attempt.
 const STALE_ERROR_TIME: Duration = Duration::from_secs(3);
 
-/// Starts resharding jobs and waits until they have finished.
-pub(crate) async fn start_and_wait(
-    client: &Client,
-    command: AdminCommand,
-    options: &ChangeOptions,
-) -> CliResult {
-    if options.dry_run {
-        return client.execute(command, options, None).await;
-    }
-    let started = start_jobs(client, command, options).await?;
-    progress::watch(client, &started, progress::Until::Finished).await
-}
-
-pub(super) async fn start(
-    client: &Client,
-    command: AdminCommand,
-    wait: bool,
-    options: &ChangeOptions,
-) -> CliResult {
-    if options.dry_run {
-        return client.execute(command, options, None).await;
-    }
-    if !wait {
-        let send = async || client.execute(command.clone(), options, None).await;
-        return retry_after_finishing_blockers(client, options, send).await;
-    }
-    let started = start_jobs(client, command, options).await?;
-    progress::watch(client, &started, progress::Until::Goal).await
-}
-
-/// Submits the command and returns the ids of the jobs that it started. The ids come from the history,
-/// because a job may already have finished.
-async fn start_jobs(
-    client: &Client,
-    command: AdminCommand,
-    options: &ChangeOptions,
-) -> Result<Vec<u64>, CliError> {
-    let last = fetch_history(client).await?.iter().map(|r| r.job).max();
-    submit(client, command, options).await?;
-    let all = fetch_history(client).await?.into_iter().map(|r| r.job);
-    Ok(all.filter(|j| Some(*j) > last).map(|j| j.0).collect())
-}
-
-/// Submits a command whose completion the caller waits for. Prints only the notes, to standard error.
-pub(super) async fn submit(
-    client: &Client,
-    command: AdminCommand,
-    options: &ChangeOptions,
-) -> Result<(), CliError> {
-    let request = CommandRequest {
-        command,
-        dry_run: false,
-        expected_epoch: options.expected_epoch,
-    };
-    let send = async || client.post("/v1/commands", &request).await;
-    let reply: CommandResponse = retry_after_finishing_blockers(client, options, send).await?;
-    reply.notes.iter().for_each(|n| eprintln!("{n}"));
-    Ok(())
-}
-
 /// Submits a command. If an earlier job's rollback window blocks it, `--yes` finishes that job and retries.
-async fn retry_after_finishing_blockers<T>(
+pub(crate) async fn submit(
     client: &Client,
+    command: AdminCommand,
     options: &ChangeOptions,
-    send: impl AsyncFn() -> Result<T, CliError>,
-) -> Result<T, CliError> {
+) -> Result<JobCommand, CliError> {
     let mut ended = Vec::new();
     loop {
-        let error = match send().await {
+        let error = match JobCommand::submit(client, command.clone(), options, None).await {
             Ok(done) => return Ok(done),
             Err(error) => error,
         };
@@ -151,7 +93,7 @@ async fn wait_for(
     limit: Duration,
     condition: impl Fn(&ReshardView) -> bool,
 ) -> Result<Option<ReshardView>, CliError> {
-    let mut retries = Backoff::fixed(progress::POLL_INTERVAL).within(limit);
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(limit);
     loop {
         let now = list(client).await?.into_iter().find(|r| r.job == job);
         if now.as_ref().is_none_or(&condition) || !retries.wait().await {

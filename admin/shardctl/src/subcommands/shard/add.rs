@@ -1,9 +1,9 @@
 //! `shardctl shard add`: adds a shard or an external server, or changes its address.
 
 use crate::CliResult;
-use crate::cli::{ChangeOptions, Format};
+use crate::cli::{ChangeOptions, WaitOption};
 use crate::client::Client;
-use crate::output::json;
+use crate::job_wait::{JobCommand, Until};
 use crate::subcommands::reshard;
 use crate::summary::Summary;
 use admin_types::command::AdminCommand;
@@ -47,9 +47,8 @@ pub(crate) struct AddArgs {
     /// from and to it, but are not served while they are on it.
     #[arg(long)]
     external: bool,
-    /// Do not wait for the job that copies the reference tables to a new shard.
-    #[arg(long)]
-    no_wait: bool,
+    #[command(flatten)]
+    wait: WaitOption,
     #[command(flatten)]
     options: ChangeOptions,
 }
@@ -136,7 +135,7 @@ pub(super) async fn run(client: &Client, args: &AddArgs) -> CliResult {
                 .await
         }
         None if args.external || options.dry_run => client.execute(command, options, None).await,
-        None => add(client, command, &args.name, !args.no_wait, options).await,
+        None => add(client, command, args.wait, options).await,
     }
 }
 
@@ -144,32 +143,20 @@ pub(super) async fn run(client: &Client, args: &AddArgs) -> CliResult {
 async fn add(
     client: &Client,
     command: AdminCommand,
-    name: &str,
-    wait: bool,
+    wait: WaitOption,
     options: &ChangeOptions,
 ) -> CliResult {
-    let mut message = Summary::of(&command).message(false);
-    let response = client.submit(command, options, None).await?;
-    if client.format == Format::Table {
-        response.notes.iter().for_each(|n| println!("note: {n}"));
-    }
+    let added = Summary::of(&command).message(options.dry_run);
+    let mut submitted = JobCommand::submit(client, command, options, None).await?;
     // Shards join one at a time.
-    let jobs = reshard::list(client).await?;
-    if let Some(job) = jobs.iter().find(|r| r.adds_shard).map(|r| r.job) {
-        let copying = format!("Job {job} is copying the reference tables to shard {name}");
-        if wait {
-            if client.format == Format::Table {
-                eprintln!("{copying}; it continues if you interrupt this command.");
-            }
-            reshard::wait_until_finished(client, job).await?;
-        } else {
-            message =
-                format!("{copying}, which can be used afterwards; see `shardctl reshard status`.");
-        }
+    let reshards = reshard::list(client).await?;
+    if let Some(joining) = reshards.iter().find(|view| view.adds_shard) {
+        client.say("The shard can be used once a job has copied the reference tables to it.");
+        submitted.jobs = vec![joining.job];
     }
-    if client.format == Format::Json {
-        return json(&response);
+    if !wait.applies(options) {
+        return submitted.report(client).await;
     }
-    println!("{message}");
-    Ok(0)
+    submitted.wait(client, Until::Completed).await?;
+    submitted.report_as(client, &added).await
 }

@@ -3,7 +3,7 @@
 use crate::CliResult;
 use crate::cli::ChangeOptions;
 use crate::client::Client;
-use crate::replication::{Submitted, say, wait_until_settled};
+use crate::replication::{Submitted, wait_until_settled};
 use admin_types::instance::ReplicationCommand;
 use catalog::replication::FailoverMode;
 use clap::Subcommand;
@@ -121,6 +121,6 @@ pub(super) async fn run(client: &Client, verb: &PrimaryVerb) -> CliResult {
     let new_primary = submitted.new_primary(client, shard).await?;
     wait_until_settled(client, shard).await?;
     let code = submitted.finish(client)?;
-    say(client, &new_primary);
+    client.say(&new_primary);
     Ok(code)
 }

@@ -1,0 +1,268 @@
+//! Submits the commands that start or advance jobs, and waits for those jobs.
+
+mod progress;
+
+use crate::cli::{ChangeOptions, Format};
+use crate::client::Client;
+use crate::output::json;
+use crate::summary::Summary;
+use crate::transfer::POLL_INTERVAL;
+use crate::{CliError, CliResult, interrupt};
+use admin_types::backup::BackupCommand;
+use admin_types::command::{AdminCommand, CommandResponse};
+use admin_types::job::JobView;
+use admin_types::reshard::ReshardView;
+use catalog::reshard::Goal;
+use progress::ProgressDisplay;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The state of a job that a command waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Until {
+    /// The job has completed.
+    Completed,
+    /// A resharding job has completed, or awaits an operator: for its cutover, or in its rollback window.
+    Goal,
+    /// The job has ended without completing.
+    Cancelled,
+    /// A resharding job has ended with a rollback.
+    RolledBack,
+    /// The job has ended without a failure.
+    Ended,
+}
+
+/// An accepted command, with the jobs that it has started or advanced.
+pub(crate) struct JobCommand {
+    summary: Summary,
+    response: CommandResponse,
+    /// The id of the newest job before the command.
+    pub(crate) previous_job: u64,
+    /// Empty in a dry run, and if the command needed no job.
+    pub(crate) jobs: Vec<u64>,
+}
+
+/// The JSON output of a [`JobCommand`].
+#[derive(Serialize)]
+struct JobCommandOutput<'a> {
+    #[serde(flatten)]
+    response: &'a CommandResponse,
+    jobs: Vec<JobView>,
+}
+
+impl JobCommand {
+    /// Submits a command and prints its notes.
+    pub(crate) async fn submit(
+        client: &Client,
+        command: AdminCommand,
+        options: &ChangeOptions,
+        confirmation: Option<&str>,
+    ) -> Result<Self, CliError> {
+        let before = all_jobs(client).await?;
+        let previous_job = before.iter().map(|view| view.job).max().unwrap_or(0);
+        let response = client
+            .submit(command.clone(), options, confirmation)
+            .await?;
+        for note in &response.notes {
+            client.say(&format!("note: {note}"));
+        }
+        let jobs = match &command {
+            _ if options.dry_run => Vec::new(),
+            AdminCommand::SetReshardGoal { job, .. } | AdminCommand::ControlJob { job, .. } => {
+                vec![*job]
+            }
+            _ => {
+                let mut started = all_jobs(client).await.map_err(lost_contact)?;
+                started.retain(|view| view.job > previous_job && starts(&command, view));
+                started.iter().rev().map(|view| view.job).collect()
+            }
+        };
+        Ok(Self {
+            summary: Summary::of(&command),
+            response,
+            previous_job,
+            jobs,
+        })
+    }
+
+    /// Waits for the command's jobs; see [`follow`].
+    pub(crate) async fn wait(&self, client: &Client, until: Until) -> Result<(), CliError> {
+        follow(client, self.jobs.iter().map(|job| (*job, until)).collect()).await
+    }
+
+    /// Prints the result: the state of each job, or what the command did if it has none.
+    pub(crate) async fn report(&self, client: &Client) -> CliResult {
+        let mut jobs = all_jobs(client).await.map_err(lost_contact)?;
+        jobs.retain(|view| self.jobs.contains(&view.job));
+        if client.format == Format::Json {
+            return json(&JobCommandOutput {
+                response: &self.response,
+                jobs,
+            });
+        }
+        if jobs.is_empty() {
+            println!("{}", self.summary.message(self.response.dry_run));
+        }
+        let reshards = reshards_of(client, &jobs).await.map_err(lost_contact)?;
+        for view in jobs.iter().rev() {
+            let job = view.job;
+            let is_idle = |reshard: &&ReshardView| reshard.job == job && has_reached_goal(reshard);
+            let state = match reshards.iter().find(is_idle) {
+                Some(reshard) if reshard.is_cut_over() => {
+                    format!(
+                        "has cut over; `shardctl reshard finish {job}` closes its rollback window"
+                    )
+                }
+                Some(_) => format!("is ready; run `shardctl reshard cutover {job}`"),
+                None if view.ended_at_ms.is_some() => format!("has ended: {}", view.state),
+                None => format!("is {}; see `shardctl job show {job}`", view.state),
+            };
+            println!("Job {job} {state}.");
+        }
+        Ok(0)
+    }
+
+    /// Like [`JobCommand::report`], but with `message` as the text.
+    pub(crate) async fn report_as(&self, client: &Client, message: &str) -> CliResult {
+        if client.format == Format::Json {
+            return self.report(client).await;
+        }
+        println!("{message}");
+        Ok(0)
+    }
+}
+
+/// Returns true if `command` starts jobs of this kind. Its response does not name them.
+fn starts(command: &AdminCommand, view: &JobView) -> bool {
+    let is_backup = |verb: &str| view.job_type == "backup" && view.description.starts_with(verb);
+    match command {
+        AdminCommand::Backup(BackupCommand::CreateBackup { .. }) => is_backup("back up"),
+        AdminCommand::Backup(BackupCommand::VerifyBackups { .. }) => is_backup("verify"),
+        AdminCommand::Backup(BackupCommand::DeleteBackup { .. }) => is_backup("delete"),
+        AdminCommand::RebuildIndexes { .. } => view.job_type == "index",
+        AdminCommand::Replication(_) => view.job_type == "provision",
+        AdminCommand::Reshard { .. } => view.job_type == "reshard",
+        _ => false,
+    }
+}
+
+/// Returns the unfinished and recent jobs, newest first.
+pub(crate) async fn all_jobs(client: &Client) -> Result<Vec<JobView>, CliError> {
+    client.get("/v1/jobs").await
+}
+
+/// Returns the unfinished resharding jobs, unless `jobs` has none of them.
+async fn reshards_of(client: &Client, jobs: &[JobView]) -> Result<Vec<ReshardView>, CliError> {
+    if jobs
+        .iter()
+        .any(|view| view.job_type == "reshard" && view.ended_at_ms.is_none())
+    {
+        return client.get("/v1/reshards").await;
+    }
+    Ok(Vec::new())
+}
+
+fn lost_contact(error: CliError) -> CliError {
+    let text = format!(
+        "{}\nThis does not stop the job; see `shardctl job list`",
+        error.text
+    );
+    CliError { text, code: 3 }
+}
+
+/// Shows the progress of jobs until each is in the given state. Fails if one is paused or ends in another.
+/// There is no timeout, because a job takes as long as its data requires.
+pub(crate) async fn follow(client: &Client, jobs: BTreeMap<u64, Until>) -> Result<(), CliError> {
+    let mut display = ProgressDisplay::new(client.format);
+    let mut pending = jobs;
+    while !pending.is_empty() {
+        let ids = Vec::from_iter(pending.keys().map(u64::to_string)).join(" and job ");
+        interrupt::set_notice(format!(
+            "the cluster keeps running job {ids}; see `shardctl job list`"
+        ));
+        let mut views = all_jobs(client).await.map_err(lost_contact)?;
+        views.retain(|view| pending.contains_key(&view.job));
+        let reshards = reshards_of(client, &views).await.map_err(lost_contact)?;
+        for (job, until) in pending.clone() {
+            let view = views.iter().find(|view| view.job == job);
+            let view =
+                view.ok_or_else(|| format!("there is no job {job}; see `shardctl job list`"))?;
+            let reshard = reshards.iter().find(|reshard| reshard.job == job);
+            display.show(view, reshard);
+            if has_reached(until, view, reshard)? {
+                pending.remove(&job);
+            }
+        }
+        if !pending.is_empty() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
+/// Waits for the index jobs that are newer than job `after`, including those that begin meanwhile.
+pub(crate) async fn follow_index_jobs(client: &Client, mut after: u64) -> Result<(), CliError> {
+    loop {
+        let mut views = all_jobs(client).await.map_err(lost_contact)?;
+        views.retain(|view| view.job > after && view.job_type == "index");
+        let Some(newest) = views.iter().map(|view| view.job).max() else {
+            return Ok(());
+        };
+        // A cutover cancels the index jobs of its tables, and starts new ones.
+        follow(
+            client,
+            views.iter().map(|view| (view.job, Until::Ended)).collect(),
+        )
+        .await?;
+        after = newest;
+    }
+}
+
+/// Returns true if a resharding job will not advance without another command.
+fn has_reached_goal(reshard: &ReshardView) -> bool {
+    match reshard.goal {
+        Goal::Ready => reshard.stage.starts_with("ready"),
+        Goal::CutOver => reshard.is_cut_over(),
+        // These goals are reached when the job has ended.
+        Goal::RolledBack | Goal::Finished => false,
+    }
+}
+
+/// Returns whether the wait for a job is over. Fails if the job will not reach `until` by itself.
+fn has_reached(
+    until: Until,
+    view: &JobView,
+    reshard: Option<&ReshardView>,
+) -> Result<bool, CliError> {
+    let job = view.job;
+    let is_idle = reshard.is_some_and(has_reached_goal);
+    // Pausing does not stop the cleanup.
+    let is_ending =
+        view.job_type == "reshard" && reshard.is_none_or(|reshard| reshard.goal == Goal::Finished);
+    let is_failed_build = view.job_type == "index" && !view.last_error.is_empty();
+    let what = match (view.state.as_str(), until) {
+        (_, Until::Goal) if is_idle => return Ok(true),
+        (_, Until::RolledBack) if is_idle => "was not rolled back",
+        ("paused", _) if is_ending => return Ok(false),
+        ("paused", Until::Cancelled) => "is not cancelled",
+        ("paused", _) => "is paused",
+        _ if view.ended_at_ms.is_none() => return Ok(false),
+        ("completed", Until::Cancelled) => "is not cancelled: it completed first",
+        ("completed", Until::RolledBack) => "was not rolled back: it completed first",
+        ("completed", _) | (_, Until::Cancelled) | ("rolled back", Until::RolledBack) => {
+            return Ok(true);
+        }
+        ("failed", _) => "failed",
+        (_, Until::Ended) if !is_failed_build => return Ok(true),
+        ("rolled back", _) => "was rolled back",
+        _ => "was cancelled",
+    };
+    let mut text = format!("job {job} {what}");
+    if !view.last_error.is_empty() {
+        text += &format!(": {}", view.last_error);
+    }
+    if view.state == "paused" {
+        return Err(format!("{text}; to continue it, run `shardctl job resume {job}`").into());
+    }
+    Err(format!("{text}; see `shardctl job show {job}`").into())
+}
