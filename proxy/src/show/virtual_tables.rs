@@ -47,7 +47,7 @@ fn tables(column: &str, full: bool) -> Vec<String> {
 
 fn columns_of(table: VirtualTable, full: bool) -> Vec<String> {
     let of = |(name, kind): &(&str, columns::ColumnKind)| {
-        let [name, kind] = [*name, kind.sql_type()].map(|text| quote_string(text));
+        let [name, kind] = [*name, kind.sql_type()].map(quote_string);
         let all = [
             ("Field", &*name),
             ("Type", &*kind),

@@ -25,7 +25,7 @@ pub(crate) async fn find_local_objects(
     shard: ShardId,
 ) -> Result<Vec<String>, ReshardError> {
     let databases: Vec<_> = default_databases(catalog, shard)
-        .map(|d| quote_string(d))
+        .map(quote_string)
         .collect();
     if databases.is_empty() || !catalog.shard_has(shard, Capability::StoredObjects) {
         return Ok(Vec::new());

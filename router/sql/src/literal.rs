@@ -10,14 +10,14 @@ use std::borrow::Cow;
 /// Returns the bytes of a string literal without its quotes and with escapes resolved.
 ///
 /// Source: MySQL "String Literals", table of escape sequences. `\%` and `\_` keep their backslash.
-pub fn unescape<'a>(mode: &'a [u8], mode: LexMode) -> Option<Cow<'a, [u8]>> {
-    let mode = match mode.first()? {
-        b'n' | b'N' => mode.get(1..)?,
-        _ => mode,
+pub fn unescape<'a>(raw: &'a [u8], mode: LexMode) -> Option<Cow<'a, [u8]>> {
+    let raw = match raw.first()? {
+        b'n' | b'N' => raw.get(1..)?,
+        _ => raw,
     };
-    let quote = *mode.first()?;
-    let inner = mode.get(1..mode.len().checked_sub(1)?)?;
-    let escapes = !mode;
+    let quote = *raw.first()?;
+    let inner = raw.get(1..raw.len().checked_sub(1)?)?;
+    let escapes = !mode.no_backslash_escapes;
     if !inner.iter().any(|&b| b == quote || b == b'\\' && escapes) {
         return Some(Cow::Borrowed(inner));
     }
@@ -61,7 +61,7 @@ pub(crate) fn string_of(text: &[u8], token: Token, mode: LexMode) -> Option<Stri
 /// Appends `text` in quotes for a connection in `mode`. Its character set must not have ASCII bytes inside
 /// multi-byte characters, as GBK does.
 pub fn push_quoted(out: &mut Vec<u8>, text: &[u8], mode: LexMode) {
-    let escapes = !mode;
+    let escapes = !mode.no_backslash_escapes;
     out.reserve(text.len() + 2);
     out.push(b'\'');
     for &byte in text {

@@ -357,7 +357,7 @@ mod tests {
         let alerts = |prepared_oldest_ms, blocked| {
             let counters = counters(prepared_oldest_ms, blocked);
             let mut out = Vec::new();
-            in_doubt(&counters, &AlertsConfig::default(), &mut out);
+            in_doubt(&counters, &mut out);
             out.iter().map(|t| (t.name, t.critical)).collect::<Vec<_>>()
         };
         assert_eq!(alerts(0, 0), []);
