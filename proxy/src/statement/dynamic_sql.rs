@@ -223,7 +223,7 @@ async fn revalidate(
         }
     }
     if plan.flags.runs_statements {
-        procedure_check::check(session, shard, (text, &run.lexed.tokens)).await?;
+        procedure_check::check(session, shard, text, &run.lexed.tokens).await?;
     }
     Ok(Some((using, plan)))
 }

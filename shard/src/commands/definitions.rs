@@ -13,12 +13,6 @@ impl ServerConn {
         self.cell_of(&format!("SHOW CREATE TABLE {table}"), 1).await
     }
 
-    /// Returns the CREATE statement of a procedure; empty if the account may not see it.
-    pub async fn procedure_definition(&mut self, name: &str) -> Result<String, ShardError> {
-        self.cell_of(&format!("SHOW CREATE PROCEDURE {name}"), 2)
-            .await
-    }
-
     /// Returns the CREATE statement and sql_mode of a FUNCTION or PROCEDURE, or `None` if it does not exist.
     /// The statement is empty if the account may not see it.
     pub async fn routine_definition(

@@ -251,6 +251,12 @@ async fn implicit_begin_and_commit_in_routines_preserve_atomicity() {
         "CREATE PROCEDURE harmless () INSERT INTO lone VALUES (2)",
         "CREATE PROCEDURE ends () BEGIN INSERT INTO lone VALUES (3); COMMIT; END",
         "CREATE PROCEDURE calls () CALL ends()",
+        "SET sql_mode = 'NO_BACKSLASH_ESCAPES'",
+        // In the default mode, the COMMIT would be part of a string.
+        "CREATE PROCEDURE backslash () BEGIN DO '\\'; COMMIT; -- '\n END",
+        "SET sql_mode = 'ANSI_QUOTES'",
+        "CREATE PROCEDURE quotes () CALL \"ends\"()",
+        "SET sql_mode = DEFAULT",
     ] {
         c.query_drop(sql).await.unwrap();
     }
@@ -282,6 +288,8 @@ async fn implicit_begin_and_commit_in_routines_preserve_atomicity() {
     for sql in [
         "CALL ends()",
         "CALL calls()",
+        "CALL backslash()",
+        "CALL quotes()",
         "BEGIN NOT ATOMIC COMMIT; END",
     ] {
         let (code, text) = error_of(&mut c, sql).await;

@@ -163,8 +163,8 @@ async fn run_on_shard(
         }
     }
     if run.plan.flags.runs_statements && !run.plan.routines.preserves_transaction {
-        let text = (run.text, &run.lexed.tokens[..]);
-        Box::pin(procedure_check::check(session, shard, text)).await?;
+        let tokens = &run.lexed.tokens;
+        Box::pin(procedure_check::check(session, shard, run.text, tokens)).await?;
     }
     let replica = session.client.replica_for(&session.worker, shard);
     if (replica.is_some() || !session.worker.is_buffering(shard, Progress::Starting))

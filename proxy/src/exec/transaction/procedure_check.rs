@@ -8,7 +8,6 @@ use catalog::{ShardId, TableName};
 use errors::TransactionError;
 use router::Refusal;
 use router::analyze::program::Program;
-use shard::ShardError;
 use sql::{LexMode, Lexed, ObjectName, Token};
 use std::collections::BTreeSet;
 
@@ -19,7 +18,8 @@ const CALLED_MAX: usize = 100;
 pub(crate) async fn check(
     session: &mut Session,
     shard: ShardId,
-    (text, tokens): (&[u8], &[Token]),
+    text: &[u8],
+    tokens: &[Token],
 ) -> Result<(), ExecError> {
     if !session.branches.others_open(shard) {
         return Ok(());
@@ -45,14 +45,16 @@ pub(crate) async fn check(
             Some(conn) => conn,
             free => free.insert(worker.own_conn(&worker.catalog(), shard).await?),
         };
-        let body = match conn.procedure_definition(&routine).await {
-            Ok(body) if body.is_empty() => return Err(may_end_error(routine)),
-            Ok(body) => body,
+        let Some((body, sql_mode)) = conn.routine_definition("PROCEDURE", &routine).await? else {
             // Let the server report a missing procedure.
-            Err(ShardError::Server { .. }) => continue,
-            Err(e) => return Err(e.into()),
+            continue;
         };
-        let lexed = Lexed::new(body.as_bytes(), LexMode::default(), worker.flavor.get());
+        let mode = LexMode::from_sql_mode(&sql_mode);
+        // Oracle's grammar needs no CALL to run a procedure, and the lexer does not know bracket quotes.
+        if body.is_empty() || mode.oracle_grammar || LexMode::has_bracket_quotes(&sql_mode) {
+            return Err(may_end_error(routine));
+        }
+        let lexed = Lexed::new(body.as_bytes(), mode, worker.flavor.get());
         let lexed = lexed.map_err(Refusal::syntax)?;
         let program = Program::new(body.as_bytes(), &lexed.tokens);
         if program.may_end_transaction() {
