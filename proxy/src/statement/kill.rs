@@ -2,7 +2,7 @@
 
 use super::emulated_prepare::value_of;
 use crate::exec::Run;
-use crate::exec::system::kill::kill;
+use crate::exec::system::kill::{KillExtent, kill};
 use crate::session::{ExecResult, Session};
 use router::Refusal;
 use sql::kill::KillTarget;
@@ -24,7 +24,12 @@ pub(super) async fn run(
             return Err(Refusal::syntax("? outside of a prepared statement").into());
         }
     };
-    kill(session, id, query).await?;
+    let extent = if query {
+        KillExtent::Query
+    } else {
+        KillExtent::Connection
+    };
+    kill(session, id, extent).await?;
     Ok(session.ok(run.more))
 }
 

@@ -146,7 +146,7 @@ async fn execute(
     let step = |session: &Session, placed: &[(usize, ShardId)]| {
         write_of(session, insert.parts_for(&cx, ids, generated, placed))
     };
-    global_keys::insert::execute(session, (global, &rows), write, step, run).await
+    global_keys::insert::execute(session, global, &rows, write, step, run).await
 }
 
 /// Responds to a write in which some rows may already exist, after looking up the first inserted id.
@@ -166,7 +166,8 @@ async fn respond_with_id_lookup(
         table,
         lookup_shards,
         generated.iter().copied(),
-        (&mut done.ok, &mut done.warnings),
+        &mut done.ok,
+        &mut done.warnings,
     )
     .await;
     // If no row is new, a server reports the last row's id, or the value of LAST_INSERT_ID(expr) for it.

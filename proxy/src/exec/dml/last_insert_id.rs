@@ -23,7 +23,8 @@ pub(crate) async fn first_inserted(
     table: &Table,
     shards: &[ShardId],
     generated: impl Iterator<Item = u64> + Clone,
-    (ok, warnings): (&mut OkPacket, &mut Diagnostics),
+    ok: &mut OkPacket,
+    warnings: &mut Diagnostics,
 ) -> Option<u64> {
     let first = generated.clone().next();
     let all_new = format!("Records: {}  Duplicates: 0 ", ok.affected_rows);

@@ -28,7 +28,7 @@ impl Execute for LookupRoute {
     /// Runs the statement on the shard that has its rows. Declines if they are not all on one shard, or may
     /// move off it.
     async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
-        let f = tree.plan;
+        let query = tree.plan;
         let is_implicit = !session.branches.in_transaction() && session.client.settings.autocommit;
         if is_implicit && session.branches.next.is_some() {
             return Err(NoResult::Declined("a miss would consume SET TRANSACTION"));
@@ -39,14 +39,14 @@ impl Execute for LookupRoute {
             None => find_shard(session, self).await?.ok_or(NOT_FOUND)?,
         };
         let outcome = if self.locking.is_none() {
-            read(session, f, self, shard, run).await?
-        } else if f.tracked_change().is_some() {
+            read(session, query, self, shard, run).await?
+        } else if query.tracked_change().is_some() {
             let lock = async |session: &mut Session| lock_rows(session, self, shard).await;
-            Box::pin(update_delete::run(session, f, &[shard], run, lock)).await?
+            Box::pin(update_delete::run(session, query, &[shard], run, lock)).await?
         } else if is_implicit {
-            write_and_commit(session, f, self, shard, run).await?
+            write_and_commit(session, query, self, shard, run).await?
         } else {
-            run_in_transaction(session, f, self, shard, run).await?
+            run_in_transaction(session, query, self, shard, run).await?
         };
         outcome.ok_or(NOT_FOUND)
     }
@@ -156,7 +156,7 @@ async fn write_and_commit(
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
     if can_write_unlocked(session, query, route) {
-        let write = Write::same(&[shard], leased::request(session, run), false, query.flags);
+        let write = Write::same(&[shard], leased::request(session, run), query.flags);
         let result = cross_shard_write::execute_autocommit(session, write).await?;
         if result.ok.affected_rows > 0
             || info_number(&result.ok.info, 0).is_some_and(|matched| matched > 0)
@@ -170,7 +170,7 @@ async fn write_and_commit(
         if !lock_rows(session, route, shard).await? {
             return Ok(None);
         }
-        let write = Write::same(&[shard], leased::request(session, run), false, query.flags);
+        let write = Write::same(&[shard], leased::request(session, run), query.flags);
         cross_shard_write::execute(session, write).await.map(Some)
     });
     Ok(written
@@ -261,8 +261,7 @@ async fn lock_keys(
     route: &LookupRoute,
     shard: ShardId,
 ) -> Result<Option<Vec<Vec<KeyValue>>>, ExecError> {
-    let locking = route.locking.as_deref().unwrap_or_default();
-    let keys = row_locks::lock(session, &route.table, shard, (locking, route.writes)).await?;
+    let keys = row_locks::lock(session, route, shard).await?;
     let all_stay = keys.len() == route.rows && keys.iter().all(|key| route.keeps(key));
     Ok(all_stay.then_some(keys))
 }

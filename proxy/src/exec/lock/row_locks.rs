@@ -3,24 +3,25 @@
 
 use crate::exec::read::gather::source::run_steps;
 use crate::session::{ExecError, Session};
-use catalog::{KeyValue, ShardId, Table};
+use catalog::{KeyValue, ShardId};
 use router::bind::args::ParamRef;
+use router::bind::lookup::LookupRoute;
 use router::bind::row_key::key_of;
 use shard::RowStream;
 use wire::resultset::RowFormat;
 
-/// Runs a locking read whose leading columns are the sharding key, and returns the key of each row. A key
-/// that is not known exactly is empty.
+/// Runs the route's locking read, whose leading columns are the sharding key, and returns the key of each
+/// row. A key that is not known exactly is empty.
 pub(crate) async fn lock(
     session: &mut Session,
-    table: &Table,
+    route: &LookupRoute,
     shard: ShardId,
-    (locking, writes): (&[u8], bool),
 ) -> Result<Vec<Vec<KeyValue>>, ExecError> {
+    let locking = route.locking.as_deref().unwrap_or_default();
     let done = run_steps(session, None, async |sources| {
         let text_keys = &sources.worker.text_keys;
         let mut sources = sources.for_client_text();
-        if writes {
+        if route.writes {
             // What a write needs, such as undo log triggers, cannot be created once a lock is held.
             sources = sources.writing();
         }
@@ -35,7 +36,8 @@ pub(crate) async fn lock(
                 Ok(None) => ParamRef::Null,
                 Err(_) => ParamRef::Opaque,
             };
-            let key = table
+            let key = route
+                .table
                 .sharding()
                 .and_then(|sharding| key_of(sharding, text_keys, value).ok());
             keys.push(key.unwrap_or_default().into_vec());

@@ -3,6 +3,7 @@
 
 use crate::session::Session;
 use crate::session::client_state::ClientState;
+use sql::Flavor;
 use sql::lexer::{Op, Token, TokenKind};
 use sql::literal::quote_string_in;
 use sql::splice::Splices;
@@ -13,48 +14,44 @@ const BIG: u64 = 1_000_000_000_000;
 /// Returns the text with the session's values substituted.
 pub(crate) fn replace(session: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
     let client = &session.client;
+    let flavor = session.worker.flavor.get();
     let mut splices = Splices::default();
     for (range, with) in router::analyze::system_tables::undo_trigger_filter::replaced(
         client.database.name(),
         text,
         tokens,
-        session.worker.flavor.get(),
+        flavor,
     ) {
         splices.replace(range, with);
     }
     let server_id_tokens =
         router::parse::is_used_lock::compared_ids(text, tokens).unwrap_or_default();
-    let keeps_conditions = !session.worker.flavor.get().mariadb
-        || !router::analyze::stored_code::opens_tables(text, tokens);
-    for (i, t) in tokens.iter().enumerate() {
+    let keeps_conditions =
+        !flavor.mariadb || !router::analyze::stored_code::opens_tables(text, tokens);
+    for (at, token) in tokens.iter().enumerate() {
         let called = |n: usize, op| {
             tokens
-                .get(i + n)
-                .is_some_and(|t| t.kind == TokenKind::Op(op))
+                .get(at + n)
+                .is_some_and(|token| token.kind == TokenKind::Op(op))
         };
-        let before = i.checked_sub(1).map(|b| tokens[b]);
+        let before = at.checked_sub(1).map(|b| tokens[b]);
         let is_call = called(1, Op::LParen) && called(2, Op::RParen);
-        if is_call && router::parse::tokens::has_column_list(text, tokens, i)
-            || before.is_some_and(|t| t.kind == TokenKind::Op(Op::Dot))
-            || server_id_tokens.contains(&(i as u32))
+        if is_call && router::parse::tokens::has_column_list(text, tokens, at)
+            || before.is_some_and(|token| token.kind == TokenKind::Op(Op::Dot))
+            || server_id_tokens.contains(&(at as u32))
         {
             continue;
         }
-        let value = match t.kind {
-            TokenKind::SysVar => variable(client, &text[t.range()], keeps_conditions),
-            TokenKind::Word => function(
-                client,
-                &text[t.range()],
-                is_call,
-                session.worker.flavor.get().mariadb,
-            ),
+        let value = match token.kind {
+            TokenKind::SysVar => variable(client, &text[token.range()], keeps_conditions),
+            TokenKind::Word => function(client, &text[token.range()], is_call, flavor),
             _ => None,
         };
         let Some(value) = value else {
             continue;
         };
-        let last = if is_call { i + 2 } else { i };
-        let range = t.start as usize..tokens[last].end as usize;
+        let last = if is_call { at + 2 } else { at };
+        let range = token.start as usize..tokens[last].end as usize;
         splices.replace(range, delimited(&value, tokens.get(last + 1)));
     }
     splices.keep_column_names(text, tokens);
@@ -130,10 +127,10 @@ fn variable(client: &ClientState, written: &[u8], keeps_conditions: bool) -> Opt
 }
 
 /// Formats the active roles as CURRENT_ROLE() does.
-fn current_role(client: &ClientState, mariadb: bool) -> Option<String> {
+fn current_role(client: &ClientState, flavor: Flavor) -> Option<String> {
     let format = |key: &String| {
         let (name, host) = key.rsplit_once('@').unwrap_or((key, "%"));
-        if mariadb {
+        if flavor.mariadb {
             key.clone()
         } else {
             format!("`{name}`@`{host}`")
@@ -145,10 +142,10 @@ fn current_role(client: &ClientState, mariadb: bool) -> Option<String> {
         .iter()
         .map(format)
         .reduce(|a, b| a + "," + &b);
-    roles.or_else(|| (!mariadb).then(|| "NONE".to_string()))
+    roles.or_else(|| (!flavor.mariadb).then(|| "NONE".to_string()))
 }
 
-fn function(client: &ClientState, word: &[u8], is_call: bool, mariadb: bool) -> Option<String> {
+fn function(client: &ClientState, word: &[u8], is_call: bool, flavor: Flavor) -> Option<String> {
     let name = String::from_utf8_lossy(word).to_ascii_uppercase();
     let last = &client.last;
     let host = client.info.host.rsplit_once(':').map_or("%", |(h, _)| h);
@@ -156,12 +153,12 @@ fn function(client: &ClientState, word: &[u8], is_call: bool, mariadb: bool) -> 
     let quote = |s: String| quote_string_in(&s, client.settings.mode);
     match name.as_str() {
         "CURRENT_USER" => Some(quote(format!("{user}@{}", client.user.account().host))),
-        "CURRENT_ROLE" if mariadb => {
-            Some(current_role(client, mariadb).map_or("NULL".into(), quote))
+        "CURRENT_ROLE" if flavor.mariadb => {
+            Some(current_role(client, flavor).map_or("NULL".into(), quote))
         }
         _ if !is_call => None,
         // These forms preserve the functions' types: LONGTEXT, BIGINT, and INT UNSIGNED.
-        "CURRENT_ROLE" => current_role(client, mariadb)
+        "CURRENT_ROLE" => current_role(client, flavor)
             .map(|roles| format!("IF(TRUE, {}, REPEAT('', NULL))", quote(roles))),
         "FOUND_ROWS" => Some(format!("COALESCE({}, {BIG})", last.found_rows)),
         "ROW_COUNT" => Some(format!("COALESCE({}, {BIG})", last.row_count)),

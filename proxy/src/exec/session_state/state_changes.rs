@@ -39,12 +39,12 @@ const NEVER_READ: [&str; 7] = [
 /// is the session state of its OK packet, if any. If only these and user variables may have changed, the
 /// connection can be shared again; otherwise it stays pinned until it is closed.
 pub(crate) async fn sync_variables(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     state: &[u8],
 ) -> Result<(), ExecError> {
-    let changed = changed_variables(s, shard, state).await?;
-    let conn = s.branches.held(shard)?.conn()?;
+    let changed = changed_variables(session, shard, state).await?;
+    let conn = session.branches.held(shard)?.conn()?;
     let readable = |n: &&String| !NEVER_READ.contains(&n.as_str());
     let names: Vec<String> = changed.iter().filter(readable).cloned().collect();
     // A function's change is reported with the old value, so read the current one.
@@ -54,35 +54,35 @@ pub(crate) async fn sync_variables(
     }
     let all_read = readings.len() == changed.len();
     let is_known = conn.only_variables_changed().await? && all_read;
-    let mut session = (*s.client.settings.all).clone();
+    let mut settings = (*session.client.settings.all).clone();
     let mut on_conn = (*conn.settings).clone();
     for (name, value) in &readings {
-        if is_initial_value(name, value, &session, conn.tracks_all_variables()) {
+        if is_initial_value(name, value, &settings, conn.tracks_all_variables()) {
             continue;
         }
-        session.set(name, value);
+        settings.set(name, value);
         on_conn.set(name, value);
     }
-    if check_supported(&session).is_err() {
+    if check_supported(&settings).is_err() {
         // The client already has its response, so no error can be returned: revert the variables instead.
         tracing::warn!("stored code set a session variable to an unsupported value; reverting it");
-        session = (*s.client.settings.all).clone();
-        if let Some(back) = on_conn.change_to(&session) {
+        settings = (*session.client.settings.all).clone();
+        if let Some(back) = on_conn.change_to(&settings) {
             conn.run(&back).await?;
         }
-        on_conn = session.clone();
+        on_conn = settings.clone();
     }
-    conn.settings = s.worker.intern(on_conn);
+    conn.settings = session.worker.intern(on_conn);
     conn.restore_wait_timeout(&names).await?;
     if is_known {
         conn.mark_state_known()
     } else {
         conn.mark_state_unknown()
     }
-    s.client.settings.put(&s.worker, session);
+    session.client.settings.put(&session.worker, settings);
     // The session cannot continue without a variable that only the connection has.
-    s.branches.held(shard)?.pins.stored_code |= !all_read;
-    check_temporary_tables(s, shard).await
+    session.branches.held(shard)?.pins.stored_code |= !all_read;
+    check_temporary_tables(session, shard).await
 }
 
 /// Asks whether a connection's unknown state may include temporary tables. If not, the session can continue

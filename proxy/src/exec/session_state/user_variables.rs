@@ -84,22 +84,26 @@ pub(crate) async fn sync_all(session: &mut Session, shard: ShardId) -> Result<()
 
 /// Records the values for both the session and the connection. If they exceed the session's size limit, they
 /// stay on the connection, which is pinned.
-fn store(s: &mut Session, shard: ShardId, readings: Vec<VariableValue>) -> Result<(), ExecError> {
-    let mut session = (*s.client.settings.all).clone();
+fn store(
+    session: &mut Session,
+    shard: ShardId,
+    readings: Vec<VariableValue>,
+) -> Result<(), ExecError> {
+    let mut settings = (*session.client.settings.all).clone();
     let mut changed = false;
     // A statement that uses no variables runs without them, so a NULL left by an earlier session is not a
     // value.
-    let previous = s.branches.held(shard)?.conn()?.settings.clone();
+    let previous = session.branches.held(shard)?.conn()?.settings.clone();
     let is_leftover = |name: &str| previous.get(name).is_none_or(|v| v == "NULL");
     for (name, value) in &readings {
-        let nothing = value == "NULL" && (session.get(name).is_none() || is_leftover(name));
-        if !nothing && session.get(name) != Some(value) {
-            session.set(name, value);
+        let nothing = value == "NULL" && (settings.get(name).is_none() || is_leftover(name));
+        if !nothing && settings.get(name) != Some(value) {
+            settings.set(name, value);
             changed = true;
         }
     }
-    let branch = s.branches.held(shard)?;
-    if check_size(&session).is_err() {
+    let branch = session.branches.held(shard)?;
+    if check_size(&settings).is_err() {
         branch.pins.local_variables = true;
         return Ok(());
     }
@@ -108,9 +112,9 @@ fn store(s: &mut Session, shard: ShardId, readings: Vec<VariableValue>) -> Resul
     readings
         .iter()
         .for_each(|(name, value)| on_conn.set(name, value));
-    conn.settings = s.worker.intern(on_conn);
+    conn.settings = session.worker.intern(on_conn);
     if changed {
-        s.client.settings.put(&s.worker, session);
+        session.client.settings.put(&session.worker, settings);
     }
     Ok(())
 }

@@ -62,17 +62,17 @@ fn text_of(literal: &str) -> String {
 
 /// Builds the OK packet's session state. Reports every assigned variable, even if its value is unchanged.
 pub(super) async fn report(
-    s: &mut Session,
+    session: &mut Session,
     list: &[Assignment],
     run: Run<'_>,
 ) -> Result<Vec<u8>, ExecError> {
-    if s.io.capabilities & CLIENT_SESSION_TRACK == 0 {
+    if session.io.capabilities & CLIENT_SESSION_TRACK == 0 {
         return Ok(Vec::new());
     }
-    let mariadb = s.worker.flavor.get().mariadb;
+    let mariadb = session.worker.flavor.get().mariadb;
     let mut known = Vec::new();
     let mut others = Vec::new();
-    let settings = &s.client.settings;
+    let settings = &session.client.settings;
     let names = list.iter().flat_map(|a| assigned(a, mariadb));
     for name in names.filter(|n| settings.tracking.has(n.as_bytes())) {
         match value_of(settings, &name) {
@@ -82,18 +82,25 @@ pub(super) async fn report(
         }
     }
     if !others.is_empty() {
-        known.extend(shown_values(s, &others, run).await?);
+        known.extend(shown_values(session, &others, run).await?);
     }
     let is_state = |a: &Assignment| match &a.target {
         SetTarget::Session(name) => mariadb || name != "session_track_state_change",
-        SetTarget::Transaction { session, .. } => *session,
+        SetTarget::Transaction {
+            session: is_for_session,
+            ..
+        } => *is_for_session,
         _ => true,
     };
     let variables = known
         .iter()
         .map(|(name, value)| StateEntry::Variable(name.as_bytes(), value.as_bytes()));
     let changed = list.iter().any(is_state).then_some(StateEntry::Changed);
-    Ok(s.client.settings.tracking.report(variables.chain(changed)))
+    Ok(session
+        .client
+        .settings
+        .tracking
+        .report(variables.chain(changed)))
 }
 
 /// Returns the system variables that an assignment sets.

@@ -80,7 +80,7 @@ fn grant_table_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Ve
                     grants
                         .iter()
                         .filter(is_listed)
-                        .map(|grant| grant_row(table, &account, grant)),
+                        .map(|(level, granted)| grant_row(table, &account, level, granted)),
                 );
             }
         }
@@ -115,11 +115,14 @@ fn rows_query(session: &Session, catalog: &Catalog, table: Accounts, mode: sql::
     let nothing = PrivilegeSet::default();
     let columns = match table {
         _ if lists_privileges => {
-            privilege_tables::privilege_row(table, &nobody, &GrantLevel::Global, "", false)
+            privilege_tables::privilege_row(table, &nobody, &GrantLevel::Global, "", nothing)
         }
         Accounts::Users => user_row(&nobody, nothing, None),
-        Accounts::RolesMapping | Accounts::RoleEdges => role_row(table, &nobody, &nobody, false),
-        _ => grant_row(table, &nobody, (GrantLevel::Global, nothing)),
+        Accounts::RolesMapping | Accounts::RoleEdges => {
+            let has_admin_option = false;
+            role_row(table, &nobody, &nobody, has_admin_option)
+        }
+        _ => grant_row(table, &nobody, GrantLevel::Global, nothing),
     };
     format!("{} LIMIT 0", query(columns))
 }
@@ -139,11 +142,7 @@ fn flags(possible: PrivilegeSet, granted: PrivilegeSet) -> impl Iterator<Item = 
     })
 }
 
-fn grant_row(
-    table: Accounts,
-    account: &UserName,
-    (level, granted): (GrantLevel, PrivilegeSet),
-) -> Row {
+fn grant_row(table: Accounts, account: &UserName, level: GrantLevel, granted: PrivilegeSet) -> Row {
     let database = level.database().unwrap_or_default();
     let mut out = row(&[
         ("Host", &account.host),

@@ -6,8 +6,20 @@ use errors::{PrivilegeError, SessionError};
 use peers::call::{KillOutcome, KillRequest};
 use peers::{PeerOutcome, PeerReplies};
 
-/// Kills a statement (`query`) or a whole session, on whichever proxy serves it.
-pub(crate) async fn kill(session: &mut Session, id: u64, query: bool) -> Result<(), ExecError> {
+/// What a KILL ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KillExtent {
+    Query,
+    Connection,
+}
+
+/// Kills a statement or a whole session, on whichever proxy serves it.
+pub(crate) async fn kill(
+    session: &mut Session,
+    id: u64,
+    extent: KillExtent,
+) -> Result<(), ExecError> {
+    let query = extent == KillExtent::Query;
     let unknown = || ExecError::from(SessionError::UnknownThread { id });
     let short = u32::try_from(id).map_err(|_| unknown())?;
     if short == session.client.info.id && query {

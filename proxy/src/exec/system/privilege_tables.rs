@@ -1,7 +1,7 @@
 //! The rows of `information_schema.USER_PRIVILEGES` and the tables like it, which list one privilege per row.
 
 use super::text_row::{Row, row};
-use catalog::{GrantLevel, Grants, Privilege, UserName};
+use catalog::{GrantLevel, Grants, Privilege, PrivilegeSet, UserName};
 use router::analyze::system_tables::account_tables::Accounts;
 
 /// Returns an account's rows in one of these tables.
@@ -26,19 +26,18 @@ pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<
         let privileges = granted.without(Privilege::GrantOption.into());
         let names = privileges.iter().map(Privilege::name);
         let names = names.chain(privileges.is_empty().then_some("USAGE"));
-        let is_grantable = granted.has(Privilege::GrantOption);
-        out.extend(names.map(|name| privilege_row(table, account, &level, name, is_grantable)));
+        out.extend(names.map(|name| privilege_row(table, account, &level, name, granted)));
     }
     out
 }
 
-/// Builds one row of `table`.
+/// Builds the row of `table` for one of the `granted` privileges.
 pub(super) fn privilege_row(
     table: Accounts,
     account: &UserName,
     level: &GrantLevel,
     privilege: &str,
-    is_grantable: bool,
+    granted: PrivilegeSet,
 ) -> Row {
     let grantee = format!("'{}'@'{}'", account.name, account.host);
     let name = match level {
@@ -58,7 +57,11 @@ pub(super) fn privilege_row(
     };
     let mut out = row(&[("GRANTEE", &grantee), ("TABLE_CATALOG", "def")]);
     out.extend(row(&object[..depth]));
-    let is_grantable = if is_grantable { "YES" } else { "NO" };
+    let is_grantable = if granted.has(Privilege::GrantOption) {
+        "YES"
+    } else {
+        "NO"
+    };
     out.extend(row(&[
         ("PRIVILEGE_TYPE", privilege),
         ("IS_GRANTABLE", is_grantable),

@@ -11,12 +11,12 @@ use router::bind::schema_tables::{SchemaTableEdit, rewrite};
 
 /// Runs the query on `shard` with these corrections.
 pub(crate) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     shard: ShardId,
     mut edits: Vec<SchemaTableEdit>,
     run: Run<'_>,
 ) -> ExecResult {
-    let grants = s.client.privileges(run.catalog)?;
+    let grants = session.client.privileges(run.catalog)?;
     for edit in &mut edits {
         edit.restrict_to(|table| {
             !grants
@@ -24,17 +24,21 @@ pub(crate) async fn run(
                 .is_empty()
         });
         let table = edit.table;
-        edit.totals = totals(s, run.catalog, table, &edit.sized).await?;
-        let columns = run_on_shard(s, shard, async |conn| {
+        edit.totals = totals(session, run.catalog, table, &edit.sized).await?;
+        let columns = run_on_shard(session, shard, async |conn| {
             conn.schema_table_columns(table).await
         });
         edit.columns = columns.await?;
     }
-    let flavor = s.worker.flavor.get();
-    let text = session_functions::replace(s, run.text, &run.lexed.tokens);
-    let lexed = s.lex(&text)?;
-    let session = (s.client.database.name(), flavor);
-    let text = rewrite(session, &text, &lexed.tokens, &edits);
-    let request = leased::request_with(s, run, text);
-    leased::run_request(s, shard, (request, None, run.plan.flags), run).await
+    let flavor = session.worker.flavor.get();
+    let text = session_functions::replace(session, run.text, &run.lexed.tokens);
+    let lexed = session.lex(&text)?;
+    let text = rewrite(
+        (session.client.database.name(), flavor),
+        &text,
+        &lexed.tokens,
+        &edits,
+    );
+    let request = leased::request_with(session, run, text);
+    leased::run_request(session, shard, (request, None, run.plan.flags), run).await
 }

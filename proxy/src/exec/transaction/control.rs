@@ -16,17 +16,23 @@ use sql::transaction::Transaction as Statement;
 const SAVEPOINTS_MAX: usize = 1_000;
 
 /// Runs a transaction control statement.
-pub(crate) async fn run(session: &mut Session, t: &Statement, run: Run<'_>) -> ExecResult {
-    match t {
+pub(crate) async fn run(session: &mut Session, statement: &Statement, run: Run<'_>) -> ExecResult {
+    match statement {
         Statement::Begin {
             snapshot,
             read_only,
-        } => begin(session, *snapshot, *read_only, run).await?,
+        } => {
+            let options = Begin {
+                snapshot: *snapshot || session.client.transactions.consistent_read.is_on(),
+                read_only: *read_only,
+            };
+            begin(session, options, run).await?;
+        }
         Statement::Commit(completion) | Statement::Rollback(completion) => {
             // A chained transaction has the characteristics of this one, including those of SET TRANSACTION.
             let begin = session.branches.transaction.open().map(|open| open.begin);
             let next = session.branches.next.clone();
-            if matches!(t, Statement::Commit(_)) {
+            if matches!(statement, Statement::Commit(_)) {
                 commit_all(session).await?;
             } else {
                 session
@@ -60,12 +66,7 @@ pub(crate) async fn run(session: &mut Session, t: &Statement, run: Run<'_>) -> E
     Ok(session.ok(run.more))
 }
 
-async fn begin(
-    session: &mut Session,
-    snapshot: bool,
-    read_only: Option<bool>,
-    run: Run<'_>,
-) -> Result<(), ExecError> {
+async fn begin(session: &mut Session, begin: Begin, run: Run<'_>) -> Result<(), ExecError> {
     // A preceding SET TRANSACTION applies to the transaction that begins now.
     let next = session.branches.next.take();
     let next = next.filter(|_| !session.branches.in_transaction());
@@ -73,10 +74,6 @@ async fn begin(
     lock_tables::unlock_all(session).await?;
     session.branches.end_claims();
     session.branches.next = next;
-    let begin = Begin {
-        snapshot: snapshot || session.client.transactions.consistent_read.is_on(),
-        read_only,
-    };
     session.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
     if begin.snapshot {
         // The snapshot is taken now, not when a shard is first read.

@@ -58,6 +58,15 @@ impl Duplicates {
     }
 }
 
+/// How the parts of a failed write are undone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RollbackBy {
+    /// The caller rolls back whatever is needed.
+    Caller,
+    /// Each part runs after [`STATEMENT_SAVEPOINT`], so that the transaction stays open.
+    Savepoint,
+}
+
 /// A write to several shards.
 #[derive(Clone)]
 pub(crate) struct Write {
@@ -81,15 +90,10 @@ pub(crate) struct Write {
 
 impl Write {
     /// Creates a write that sends the same request to each shard.
-    pub(crate) fn same(
-        shards: &[ShardId],
-        request: Request,
-        replicated: bool,
-        flags: StatementFlags,
-    ) -> Self {
+    pub(crate) fn same(shards: &[ShardId], request: Request, flags: StatementFlags) -> Self {
         Self {
             parts: shards.iter().map(|s| (*s, request.clone())).collect(),
-            replicated,
+            replicated: false,
             insert_id: None,
             inserts: None,
             rows: Vec::new(),
@@ -176,7 +180,12 @@ pub(crate) async fn execute(
     }
     session.branches.check_aborted().await?;
     session.branches.transaction.open_explicitly();
-    let result = match run_parts(session, &write, implicit).await {
+    let rollback = if implicit {
+        RollbackBy::Caller
+    } else {
+        RollbackBy::Savepoint
+    };
+    let result = match run_parts(session, &write, rollback).await {
         Ok(result) => result,
         Err(stop) => {
             if implicit {
@@ -198,7 +207,7 @@ pub(crate) async fn execute_step(
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
     write.timestamp = common_time(session);
-    run_parts(session, &write, true).await
+    run_parts(session, &write, RollbackBy::Caller).await
 }
 
 /// Runs a write with one part outside a transaction, so that its server commits it. The session must have
@@ -208,7 +217,7 @@ pub(crate) async fn execute_autocommit(
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
     write.timestamp = None;
-    let done = run_parts(session, &write, true).await;
+    let done = run_parts(session, &write, RollbackBy::Caller).await;
     if session.client.info.kill_state() != Kill::No {
         if let Some(branch) = session.branches.iter().find(|b| b.lease.awaits_response())
             && matches!(done, Err(ExecError::Error(_)))
@@ -232,7 +241,8 @@ pub(crate) async fn execute_autocommit(
 /// sent, and that error.
 async fn send(
     session: &mut Session,
-    (write, implicit): (&Write, bool),
+    write: &Write,
+    rollback: RollbackBy,
     parts: Range<usize>,
 ) -> Result<(usize, Option<ErrPacket>), ExecError> {
     let worker = &session.worker;
@@ -255,7 +265,7 @@ async fn send(
             if write.flags.last_insert_id {
                 conn.plan_last_insert_id(insert_id::preset(write.flags, client.last.insert_id));
             }
-            if !implicit {
+            if rollback == RollbackBy::Savepoint {
                 conn.plan_savepoint(STATEMENT_SAVEPOINT);
             }
             if let Some(now) = &write.timestamp {
@@ -294,11 +304,12 @@ async fn send(
 /// Runs the next parts, up to `end`, in parallel and appends their responses. Returns the error to report.
 async fn run_parallel(
     session: &mut Session,
-    (write, implicit): (&Write, bool),
+    write: &Write,
+    rollback: RollbackBy,
     end: usize,
     responses: &mut Vec<ServerResponse>,
 ) -> Result<Option<ErrPacket>, ExecError> {
-    let (sent, mut failed) = send(session, (write, implicit), responses.len()..end).await?;
+    let (sent, mut failed) = send(session, write, rollback, responses.len()..end).await?;
     let sent = &write.parts[responses.len()..sent];
     let watch = session.watch_lock_waits();
     let mut first_row = None;
@@ -349,20 +360,20 @@ async fn run_parallel(
 async fn run_parts(
     session: &mut Session,
     write: &Write,
-    implicit: bool,
+    rollback: RollbackBy,
 ) -> Result<WriteResult, ExecError> {
     let all = write.parts.len();
     let mut responses = Vec::new();
     // Sessions queue for a reference row on the first shard, holding no locks elsewhere meanwhile.
     let ahead = if write.replicated { all.min(1) } else { all };
-    let mut failed = run_parallel(session, (write, implicit), ahead, &mut responses).await?;
+    let mut failed = run_parallel(session, write, rollback, ahead, &mut responses).await?;
     // A non-transactional table keeps the changes made before an error, so every shard must get equally far.
     let is_interrupted = failed
         .as_ref()
         .is_some_and(|e| INTERRUPTIONS.contains(&e.code));
     if !is_interrupted && responses.len() == ahead && ahead < all {
-        let rest = run_parallel(session, (write, implicit), all, &mut responses).await;
-        if rest.is_err() && !implicit && session.branches.in_transaction() {
+        let rest = run_parallel(session, write, rollback, all, &mut responses).await;
+        if rest.is_err() && rollback == RollbackBy::Savepoint && session.branches.in_transaction() {
             // The first shard has the change, and no pending response that would close its connection.
             session.branches.transaction = Transaction::Aborted;
         }
@@ -381,8 +392,11 @@ async fn run_parts(
         failed = Some(err_packet(&WriteError::ReferenceMismatch.into()));
     }
     if let Some(err) = failed {
+        if rollback == RollbackBy::Caller {
+            return Err(ExecError::Server(err));
+        }
         let sent: Vec<_> = write.shards().take(responses.len()).collect();
-        return Err(rollback_statement(session, implicit, &sent, err).await);
+        return Err(rollback_statement(session, &sent, err).await);
     }
     key_updates::check(session)?;
     if insert_id::may_be_lost(write.flags) {
@@ -453,15 +467,7 @@ async fn collect_warnings(
 
 /// Rolls back the sent parts to the statement savepoint, keeping the transaction open. Other branches may
 /// still have an earlier statement's savepoint.
-async fn rollback_statement(
-    session: &mut Session,
-    implicit: bool,
-    sent: &[ShardId],
-    err: ErrPacket,
-) -> ExecError {
-    if implicit {
-        return ExecError::Server(err);
-    }
+async fn rollback_statement(session: &mut Session, sent: &[ShardId], err: ErrPacket) -> ExecError {
     // On a shard that the statement did not reach, a savepoint may still be unsent.
     let reached = session
         .branches
@@ -547,18 +553,18 @@ pub(crate) fn info_number(info: &[u8], position: usize) -> Option<u64> {
 }
 
 /// Sums the numbers in two info strings such as "Rows matched: 1  Changed: 1  Warnings: 0".
-pub(crate) fn add_info(a: &[u8], b: &[u8]) -> Vec<u8> {
-    if a.is_empty() {
-        return b.to_vec();
+pub(crate) fn add_info(total: &[u8], part: &[u8]) -> Vec<u8> {
+    if total.is_empty() {
+        return part.to_vec();
     }
-    let a = String::from_utf8_lossy(a);
-    let b = String::from_utf8_lossy(b);
-    let mut numbers = b
+    let total = String::from_utf8_lossy(total);
+    let part = String::from_utf8_lossy(part);
+    let mut numbers = part
         .split(|c: char| !c.is_ascii_digit())
         .filter(|s| !s.is_empty());
     let mut out = String::new();
     let mut digits = String::new();
-    for c in a.chars().chain(['\0']) {
+    for c in total.chars().chain(['\0']) {
         if c.is_ascii_digit() {
             digits.push(c);
             continue;

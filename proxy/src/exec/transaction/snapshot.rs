@@ -244,10 +244,8 @@ async fn begin_at_cut(
     scope: &CutScope,
 ) -> Result<(), ExecError> {
     // Without a transaction, connections are acquired but no branch is begun.
-    let before = (
-        std::mem::take(&mut session.branches.transaction),
-        session.branches.next.take(),
-    );
+    let previous = std::mem::take(&mut session.branches.transaction);
+    let next = session.branches.next.take();
     if std::mem::take(&mut session.branches.has_used_no_table) && session.branches.is_begun() {
         // A branch cannot get its snapshot after it has begun, and these have nothing to lose.
         session.branches.rollback_all().await;
@@ -271,7 +269,8 @@ async fn begin_at_cut(
             break error;
         }
     };
-    (session.branches.transaction, session.branches.next) = before;
+    session.branches.transaction = previous;
+    session.branches.next = next;
     Err(error)
 }
 
@@ -310,10 +309,10 @@ async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecEr
     // A snapshot locks nothing, even if the statement that needs it will.
     let mut write_set = session.client.statement.write_set.get_mut().clone();
     write_set.locks_reads = false;
-    let s = &mut **session.with_write_set(write_set);
-    let worker = &s.worker;
-    let client = &s.client;
-    let branches = &mut s.branches;
+    let session = &mut **session.with_write_set(write_set);
+    let worker = &session.worker;
+    let client = &session.client;
+    let branches = &mut session.branches;
     let acquiring = async {
         branches.warm_pools(worker, client, shards).await;
         for shard in shards {
@@ -323,7 +322,7 @@ async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecEr
         }
         Ok(())
     };
-    cancellable(worker, &s.io, &client.info, acquiring).await?
+    cancellable(worker, &session.io, &client.info, acquiring).await?
 }
 
 /// Sends the planned start of every branch, in parallel.

@@ -50,7 +50,8 @@ struct ClaimedRows<'a> {
 /// Inserts the rows through `write`. Returns the number of rows that REPLACE deleted on other shards.
 pub(in crate::exec::dml) async fn insert(
     session: &mut Session,
-    (cx, handling): (KeyContext<'_>, DuplicateHandling),
+    cx: KeyContext<'_>,
+    handling: DuplicateHandling,
     rows: &[KeyedRow],
     mut write: impl RowWriter,
 ) -> Result<u64, ExecError> {

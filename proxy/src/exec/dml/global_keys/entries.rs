@@ -31,7 +31,8 @@ pub(super) struct TakenEntry {
 pub(super) async fn insert(
     session: &mut Session,
     cx: KeyContext<'_>,
-    (key, index): (&TrackedKey, &Table),
+    key: &TrackedKey,
+    index: &Table,
     entries: &[IndexEntry<'_>],
 ) -> Result<Vec<TakenEntry>, ExecError> {
     // The table of a CREATE TABLE ... SELECT is dropped unless all its rows are committed.
@@ -42,7 +43,7 @@ pub(super) async fn insert(
         return Err(WriteError::GlobalIndexMode { table, mode }.into());
     }
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
-    let (mut placed, refusal) = place(session, cx, (key, index), &values).await;
+    let (mut placed, refusal) = place(session, cx, key, index, &values).await;
     refusal.map_or(Ok(()), Err)?;
     let token = RandomState::new().hash_one(0u8) | 1;
     let claim = |at: &[usize]| cx.keys.claim_entries(key, index, &pick(entries, at), token);
@@ -76,7 +77,7 @@ pub(super) async fn take_over(
     entries: &[IndexEntry<'_>],
 ) -> Result<(), ExecError> {
     let values = Vec::from_iter(entries.iter().map(|entry| entry.0));
-    let (placed, _) = place(session, cx, (key, index), &values).await;
+    let (placed, _) = place(session, cx, key, index, &values).await;
     let overwrite = |at: &[usize]| cx.keys.overwrite_entries(key, index, &pick(entries, at));
     send(session, cx, index, &placed, overwrite).await.map(drop)
 }
@@ -93,7 +94,7 @@ pub(super) async fn delete(
     };
     for values in values.chunks(VALUES_MAX) {
         // A value that cannot be placed has no entry.
-        let (placed, _) = place(session, cx, (key, index), values).await;
+        let (placed, _) = place(session, cx, key, index, values).await;
         let delete = |at: &[usize]| cx.keys.delete_entries(key, index, &pick(values, at));
         send(session, cx, index, &placed, delete).await?;
     }
@@ -127,14 +128,15 @@ fn are_all_new(rows: usize, response: &ServerResponse) -> bool {
 async fn place(
     session: &Session,
     cx: KeyContext<'_>,
-    index: (&TrackedKey, &Table),
+    key: &TrackedKey,
+    index: &Table,
     values: &[&KeyTuple],
 ) -> (ByShard, Option<Refusal>) {
     let group = |text_keys: &TextKeyCache| {
         let mut placed = ByShard::new();
         let mut refusal = None;
         for (position, value) in values.iter().enumerate() {
-            match cx.keys.entry_shard(index, value, text_keys) {
+            match cx.keys.entry_shard((key, index), value, text_keys) {
                 Ok(shard) => placed.entry(shard).or_default().push(position),
                 Err(why) => refusal = refusal.or(Some(why)),
             }

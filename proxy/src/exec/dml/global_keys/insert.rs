@@ -20,7 +20,8 @@ const SAVEPOINT: &str = "__shardwright_keys";
 /// the write that sends some rows to other shards. Returns all parts as they ran.
 pub(crate) async fn execute(
     session: &mut Session,
-    (global, rows): (&GlobalInsert, &[KeyedRow]),
+    global: &GlobalInsert,
+    rows: &[KeyedRow],
     write: Write,
     step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
     run: Run<'_>,
@@ -32,7 +33,7 @@ pub(crate) async fn execute(
     cx.check_transactional()?;
     let (write, mut done) = run_atomically(session, SAVEPOINT, async |session| {
         if global.handling != DuplicateHandling::Error {
-            return Box::pin(in_steps(session, (cx, global.handling), rows, step)).await;
+            return Box::pin(in_steps(session, cx, global.handling, rows, step)).await;
         }
         let done = execute_step(session, write.clone()).await?;
         claim(session, cx, &[], rows).await?;
@@ -49,7 +50,8 @@ pub(crate) async fn execute(
 
 async fn in_steps(
     session: &mut Session,
-    handling: (KeyContext<'_>, DuplicateHandling),
+    cx: KeyContext<'_>,
+    handling: DuplicateHandling,
     rows: &[KeyedRow],
     step: impl Fn(&Session, &[(usize, ShardId)]) -> Write,
 ) -> Result<(Write, WriteResult), ExecError> {
@@ -69,7 +71,7 @@ async fn in_steps(
         responses.extend(done.responses);
         Ok(affected)
     };
-    let deleted = duplicates::insert(session, handling, rows, write_rows).await?;
+    let deleted = duplicates::insert(session, cx, handling, rows, write_rows).await?;
     let mut ok = combine_ok(&all, &responses);
     count_deleted(&mut ok, deleted);
     Ok((

@@ -41,7 +41,7 @@ pub(super) async fn find(
     let values = Vec::from_iter(candidates.iter().map(|c| &c.value));
     let entries = Vec::from_iter(candidates.iter().map(|c| (&c.value, &c.row.hint)));
     let taken = match key.index() {
-        Some(index) => entries::insert(session, cx, (key, index), &entries).await?,
+        Some(index) => entries::insert(session, cx, key, index, &entries).await?,
         None => Vec::new(),
     };
     if taken.is_empty() && key.has_all_entries() {

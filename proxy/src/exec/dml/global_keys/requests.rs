@@ -19,7 +19,7 @@ use wire::framer::Expect;
 /// Runs one statement on each shard in the session's transaction. `written` is the table that they may
 /// change.
 pub(super) async fn in_transaction(
-    s: &mut Session,
+    session: &mut Session,
     keys: &GlobalKeys,
     written: Option<&TableName>,
     statements: &[(ShardId, String)],
@@ -31,14 +31,14 @@ pub(super) async fn in_transaction(
         tables: written.map_or_else(Rc::default, |table| Rc::from([table.clone()])),
         has_unknown_tables: false,
         // No client reads an index table.
-        bits: s.client.statement.write_set.get_mut().bits,
+        bits: session.client.statement.write_set.get_mut().bits,
         may_delete: written == Some(&keys.table.name),
         locks_reads: true,
         ..WriteSet::default()
     };
-    let s = &mut **s.with_write_set(changes);
-    let steps = &s.client.statement.steps;
-    let mut sources = Sources::new(&s.worker, &s.client, &mut s.branches);
+    let session = &mut **session.with_write_set(changes);
+    let steps = &session.client.statement.steps;
+    let mut sources = Sources::new(&session.worker, &session.client, &mut session.branches);
     // Keeping the session's settings saves two SET statements.
     if !keys.needs_utc() && statements.iter().all(|(_, sql)| sql.is_ascii()) {
         sources = sources.for_client_text();
@@ -53,13 +53,18 @@ pub(super) async fn in_transaction(
         }
         first_error(exchange(&mut sources, statements).await?)
     };
-    let session = (&*s.worker, &s.io, &*s.client.info);
-    let done = steps.wait(session, None, work).await;
-    if lock_waits::was_victim(s.branches.watch.take()).await && done.is_err() {
-        s.branches.rollback_all().await;
+    let done = steps
+        .wait(
+            (&*session.worker, &session.io, &*session.client.info),
+            None,
+            work,
+        )
+        .await;
+    if lock_waits::was_victim(session.branches.watch.take()).await && done.is_err() {
+        session.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
     }
-    s.branches.after_steps(&s.client, done).await
+    session.branches.after_steps(&session.client, done).await
 }
 
 /// Runs one statement on each shard with autocommit, at READ COMMITTED. The responses may be errors.

@@ -86,7 +86,7 @@ async fn execute(
         keys: &change.keys,
         catalog: run.catalog,
     };
-    let write = Write::same(shards, leased::request(session, run), false, query.flags);
+    let write = Write::same(shards, leased::request(session, run), query.flags);
     if change.deletes && !entries::can_delete(session) {
         return execute_step(session, write).await;
     }
@@ -167,7 +167,7 @@ async fn read_before(
             )
         }
     };
-    let done = execute_step(session, Write::same(shards, request, false, query.flags)).await?;
+    let done = execute_step(session, Write::same(shards, request, query.flags)).await?;
     let mut all = Vec::new();
     let mut is_complete = true;
     for (shard, response) in shards.iter().zip(&done.responses) {

@@ -37,7 +37,12 @@ pub(super) async fn apply(
     {
         claim(session, cx, &old, &new).await?;
     }
-    let mut added = NewRows::of(staging, no_ids(), false);
+    let mut added = NewRows {
+        staging,
+        generated: no_ids(),
+        zero_is_value: false,
+        after: 0,
+    };
     while staged.upsert.is_some()
         && let Some((_, rows)) = added.next(session, gather, cx).await?
     {

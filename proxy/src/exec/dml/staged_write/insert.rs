@@ -110,13 +110,7 @@ pub(super) async fn write(
         by_expression,
         ..
     } = inserter;
-    let counts_itself = added.replace || added.ignore || added.on_duplicate.is_some();
-    report(
-        response,
-        sum,
-        ids.as_ref(),
-        (counts_itself, run.plan.flags.loads),
-    );
+    report(response, sum, ids.as_ref(), added, run);
     report_id(session, staging, added, run, allocated, response).await?;
     if response.insert_id.is_none() && added.on_duplicate.is_some() {
         // Without a new row, a server reports the last row's id, or LAST_INSERT_ID(expr).
@@ -181,7 +175,7 @@ impl Inserter<'_> {
                     staging.new_rows_between(number(placed.first()), number(placed.last()));
                 self.step(session, gather, &select, placed).await
             };
-            let deleted = duplicates::insert(session, (cx, handling), &rows, write).await?;
+            let deleted = duplicates::insert(session, cx, handling, &rows, write).await?;
             self.sum.affected += deleted;
             self.sum.info = add_info(&self.sum.info, format!("0 {deleted} 0").as_bytes());
         }
@@ -226,14 +220,7 @@ impl Inserter<'_> {
             }
             let mut writer = Writer::new(sources.writing(), vec![insert], options);
             let written = async {
-                rows(
-                    gather,
-                    (staging, select, placed),
-                    run,
-                    &mut self.ids,
-                    &mut writer,
-                )
-                .await?;
+                self.send_rows(gather, select, placed, &mut writer).await?;
                 writer.flush().await?;
                 let is_known = is_id_known(run, self.allocated.clone().next().is_some());
                 let set = set_by_tail(&mut writer, of_tail, is_known).await?;
@@ -249,6 +236,54 @@ impl Inserter<'_> {
             self.sum.append(sum);
         }
         Ok(self.sum.affected - before)
+    }
+
+    /// Sends each row that `select` reads to its shard in `placed`, or else to its own shards.
+    async fn send_rows(
+        &mut self,
+        gather: &mut GatherConn,
+        select: &str,
+        placed: &[(usize, ShardId)],
+        writer: &mut Writer<'_>,
+    ) -> Result<(), ExecError> {
+        let staging = self.staging;
+        let columns = &staging.target.columns;
+        let mut placed = placed.iter();
+        let conn = gather.conn()?;
+        let mut rows = RowStream::select(conn, select).await?;
+        let mut id_column = None;
+        while rows.next_row(conn).await? {
+            let mut cells = cells(&rows).map_err(|e| conn.broken(e))?;
+            let id = self
+                .ids
+                .as_mut()
+                .and_then(|ids| Some((ids.at, ids.next(&cells)?)));
+            if let Some((at, id)) = &id {
+                let column = id_column.get_or_insert_with(|| id_column_like(cells[*at].0));
+                cells[*at] = (column, id.as_ref().map(|bytes| &bytes[..]));
+            }
+            let cell = |name: &str| {
+                let at = columns.iter().position(|c| c.is_name(name))?;
+                cells.get(at).copied()
+            };
+            let shards = match placed.next() {
+                Some((_, shard)) => [*shard][..].into(),
+                None => {
+                    shards_of(
+                        writer.worker(),
+                        writer.zone(),
+                        self.run.catalog,
+                        &staging.table,
+                        cell,
+                    )
+                    .await?
+                }
+            };
+            for shard in shards {
+                writer.add(shard, 0, |batch| put_row(batch, &cells)).await?;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -291,13 +326,14 @@ async fn report_id(
         let counted = counted(run.catalog, &staging.table);
         let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
-        let reported = (&mut response.ok, &mut response.diagnostics);
+
         response.insert_id = last_insert_id::first_inserted(
             session,
             &staging.table,
             shards,
             allocated.clone(),
-            reported,
+            &mut response.ok,
+            &mut response.diagnostics,
         )
         .await;
         response.ok.last_insert_id = response.insert_id.filter(|_| !is_load).unwrap_or(0);
@@ -333,43 +369,6 @@ async fn check_timestamps(
     } else {
         Ok(())
     }
-}
-
-/// Sends each row that `select` reads to its shard in `placed`, or else to its own shards.
-async fn rows(
-    gather: &mut GatherConn,
-    (staging, select, placed): (&StagingTable, &str, &[(usize, ShardId)]),
-    run: Run<'_>,
-    ids: &mut Option<Ids>,
-    writer: &mut Writer<'_>,
-) -> Result<(), ExecError> {
-    let columns = &staging.target.columns;
-    let mut placed = placed.iter();
-    let conn = gather.conn()?;
-    let mut rows = RowStream::select(conn, select).await?;
-    let mut id_column = None;
-    while rows.next_row(conn).await? {
-        let mut cells = cells(&rows).map_err(|e| conn.broken(e))?;
-        let id = ids
-            .as_mut()
-            .and_then(|ids| Some((ids.at, ids.next(&cells)?)));
-        if let Some((at, id)) = &id {
-            let column = id_column.get_or_insert_with(|| id_column_like(cells[*at].0));
-            cells[*at] = (column, id.as_ref().map(|bytes| &bytes[..]));
-        }
-        let cell = |name: &str| {
-            let at = columns.iter().position(|c| c.is_name(name))?;
-            cells.get(at).copied()
-        };
-        let shards = match placed.next() {
-            Some((_, shard)) => [*shard][..].into(),
-            None => shards_of(writer.routing(), run.catalog, &staging.table, cell).await?,
-        };
-        for shard in shards {
-            writer.add(shard, 0, |batch| put_row(batch, &cells)).await?;
-        }
-    }
-    Ok(())
 }
 
 /// Returns the column definition for ids that the proxy generates.
@@ -524,10 +523,12 @@ fn report(
     response: &mut WriteResponse,
     sum: Totals,
     ids: Option<&Ids>,
-    (counts_itself, is_load): (bool, bool),
+    added: &Added,
+    run: Run<'_>,
 ) {
+    let is_load = run.plan.flags.loads;
     response.ok.last_insert_id = 0;
-    if counts_itself {
+    if added.replace || added.ignore || added.on_duplicate.is_some() {
         response.ok.affected_rows = sum.affected;
         if is_load {
             response.ok.info = load_data_info(&response.ok.info, sum.affected);

@@ -43,23 +43,25 @@ pub(super) fn put_row(batch: &mut Batch, values: &[Cell<'_>]) {
 /// Returns the shards that store a row: one shard, or all for a reference table. Queries a server if routing
 /// needs the weight string of a key. TIMESTAMP values are local times in `zone`.
 pub(super) async fn shards_of<'r>(
-    (worker, zone): (&Worker, SessionZone),
+    worker: &Worker,
+    zone: SessionZone,
     catalog: &Catalog,
     table: &Table,
     cell: impl Fn(&str) -> Option<Cell<'r>>,
 ) -> Result<SmallVec<[ShardId; 2]>, ExecError> {
-    let mut shards = route_row((&worker.text_keys, zone), catalog, table, &cell);
+    let mut shards = route_row(&worker.text_keys, zone, catalog, table, &cell);
     if worker.text_keys.has_misses()
         && let Some(any) = table.sharding().and_then(|s| s.shards().first())
         && collation_weights::fetch_missing(worker, catalog, *any).await
     {
-        shards = route_row((&worker.text_keys, zone), catalog, table, &cell);
+        shards = route_row(&worker.text_keys, zone, catalog, table, &cell);
     }
     shards
 }
 
 fn route_row<'r>(
-    conversion: (&TextKeyCache, SessionZone),
+    text_keys: &TextKeyCache,
+    zone: SessionZone,
     catalog: &Catalog,
     table: &Table,
     cell: impl Fn(&str) -> Option<Cell<'r>>,
@@ -75,7 +77,7 @@ fn route_row<'r>(
         let (column, value) = cell(&k.name).ok_or(AvailabilityError::UnexpectedState { what })?;
         values.push(ParamRef::of_cell(column, value));
     }
-    let key = key_in_zone(sharding, conversion, |i| values[i]);
+    let key = key_in_zone(sharding, (text_keys, zone), |i| values[i]);
     let key = key.map_err(|e| InsertError::InvalidKeyValue {
         value: e.value,
         column: sharding.key[e.column].name.clone(),

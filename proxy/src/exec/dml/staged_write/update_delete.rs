@@ -47,6 +47,15 @@ enum ChangeKind {
     Moved,
 }
 
+/// What one scan of the differences sends.
+#[derive(Clone, Copy)]
+enum Phase {
+    /// The deletes, including those of moved rows, and the in-place updates.
+    Change,
+    /// The moved rows.
+    Reinsert,
+}
+
 /// Classifies the changes to the rows of one table.
 struct Classifier<'a> {
     table: &'a Table,
@@ -201,10 +210,10 @@ pub(super) async fn write(
 impl Applier<'_, '_> {
     /// Applies deletes and in-place updates first, so that reinserted rows find their keys free.
     async fn apply(&mut self, gather: &mut GatherConn) -> Result<(), ExecError> {
-        self.pass(gather, false).await?;
+        self.pass(gather, Phase::Change).await?;
         self.writer.flush().await?;
         if self.moves {
-            self.pass(gather, true).await?;
+            self.pass(gather, Phase::Reinsert).await?;
             self.writer.flush().await?;
         }
         if self.adds {
@@ -225,8 +234,8 @@ impl Applier<'_, '_> {
         Ok(())
     }
 
-    /// Scans the differences and sends the deletes and updates or, with `reinsert`, the moved rows.
-    async fn pass(&mut self, gather: &mut GatherConn, reinsert: bool) -> Result<(), ExecError> {
+    /// Scans the differences and sends the rows of one phase.
+    async fn pass(&mut self, gather: &mut GatherConn, phase: Phase) -> Result<(), ExecError> {
         let select = self.staging.differences(self.order);
         let conn = gather.conn()?;
         let mut rows = RowStream::select(conn, &select).await?;
@@ -237,20 +246,21 @@ impl Applier<'_, '_> {
             let (old, rest) = cells.split_at(width.min(cells.len()));
             let (mark, new) = rest.split_at(rest.len().min(1));
             let exists = mark.first().is_some_and(|m| m.1.is_some());
-            match (self.classifier.classify(old, new, exists), reinsert) {
-                (ChangeKind::Unchanged, _) | (ChangeKind::Deleted | ChangeKind::Updated, true) => {}
-                (ChangeKind::Deleted, false)
+            match (self.classifier.classify(old, new, exists), phase) {
+                (ChangeKind::Unchanged, _)
+                | (ChangeKind::Deleted | ChangeKind::Updated, Phase::Reinsert) => {}
+                (ChangeKind::Deleted, Phase::Change)
                     if self.order.is_order_unknown && self.expected[DELETE] > 0 =>
                 {
                     let table = self.classifier.table.name.to_string();
                     return Err(WriteError::StagedOrder { table }.into());
                 }
-                (ChangeKind::Deleted, false) => self.put(DELETE, old).await?,
-                (ChangeKind::Updated, false) => {
+                (ChangeKind::Deleted, Phase::Change) => self.put(DELETE, old).await?,
+                (ChangeKind::Updated, Phase::Change) => {
                     self.observe_id(old, new).await?;
                     self.put(REWRITE, new).await?;
                 }
-                (ChangeKind::Moved, false) => {
+                (ChangeKind::Moved, Phase::Change) => {
                     self.classifier.check_move()?;
                     self.observe_id(old, new).await?;
                     self.moves = true;
@@ -258,7 +268,7 @@ impl Applier<'_, '_> {
                         self.leaves_shard || self.shards(old).await? != self.shards(new).await?;
                     self.put(DELETE, old).await?;
                 }
-                (ChangeKind::Moved, true) => self.put(INSERT, new).await?,
+                (ChangeKind::Moved, Phase::Reinsert) => self.put(INSERT, new).await?,
             }
         }
         Ok(())
@@ -299,7 +309,8 @@ impl Applier<'_, '_> {
                 .and_then(|i| row.get(i).copied())
         };
         shards_of(
-            self.writer.routing(),
+            self.writer.worker(),
+            self.writer.zone(),
             self.catalog,
             self.classifier.table,
             cell,

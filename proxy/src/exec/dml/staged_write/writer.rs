@@ -12,6 +12,7 @@ use crate::session::diagnostics::{self, Diagnostics};
 use crate::worker::Worker;
 use catalog::{Catalog, Placement, ShardId, Table};
 use futures_util::future::join_all;
+use router::bind::args::time_zone::SessionZone;
 use router::plan::dml::staged_write::RowStatement;
 use shard::{Batch, ServerConn, ShardError};
 use std::ops::Range;
@@ -148,9 +149,9 @@ impl<'s> Writer<'s> {
         self.sources.worker
     }
 
-    /// Returns what routes the rows: the worker, and the time zone in which they are read and written.
-    pub(super) fn routing(&self) -> (&'s Worker, router::bind::args::time_zone::SessionZone) {
-        (self.sources.worker, self.sources.zone())
+    /// Returns the time zone in which the rows are read and written.
+    pub(super) fn zone(&self) -> SessionZone {
+        self.sources.zone()
     }
 
     /// Returns an error if the statement is being interrupted.

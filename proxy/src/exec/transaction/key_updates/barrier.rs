@@ -126,7 +126,7 @@ async fn find_open_moves(
     let mut open: Vec<_> = announced.map(OpenKeyUpdate::Announced).collect();
     let listing = shards
         .iter()
-        .map(|shard| in_doubt_on(worker, *shard, |_| true, false));
+        .map(|shard| in_doubt_on(worker, *shard, |_| true, Until::Decided));
     for (&shard, gids) in shards.iter().zip(join_all(listing).await) {
         for gid in gids.map_err(|e| e.to_string())? {
             let gid = gid.to_string();
@@ -152,10 +152,15 @@ async fn settle(worker: &Worker, open: &[OpenKeyUpdate]) -> Result<(), String> {
         };
         let catalog = worker.catalog();
         let shards = shards.iter().filter(|s| catalog.shards.contains_key(s));
+        let until = if is_announced(open_move) {
+            Until::Undone
+        } else {
+            Until::Decided
+        };
         let is_same = |g: &Gid| g.to_string() == *gid;
         let listing = shards
             .clone()
-            .map(|shard| in_doubt_on(worker, *shard, is_same, is_announced(open_move)));
+            .map(|shard| in_doubt_on(worker, *shard, is_same, until));
         for (&shard, remaining) in shards.zip(join_all(listing).await) {
             if !remaining.map_err(|e| e.to_string())?.is_empty() {
                 let shard = catalog.shard_name(shard);
@@ -169,13 +174,19 @@ async fn settle(worker: &Worker, open: &[OpenKeyUpdate]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the wanted transactions that have a prepared branch on a shard, or a provisional commit that the
-/// coordinator has not decided yet. `until_undone` also includes those that it has aborted.
+/// How long a provisional commit that its coordinator aborts counts as in doubt.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Until {
+    Decided,
+    Undone,
+}
+
+/// Returns the wanted transactions that have a prepared branch or an in-doubt provisional commit on a shard.
 async fn in_doubt_on(
     worker: &Worker,
     shard: ShardId,
     is_wanted: impl Fn(&Gid) -> bool,
-    until_undone: bool,
+    until: Until,
 ) -> Result<Vec<Gid>, ShardError> {
     let catalog = worker.catalog();
     let mut conn = worker.own_conn(&catalog, shard).await?;
@@ -190,7 +201,7 @@ async fn in_doubt_on(
     for gid in provisional.filter(&is_wanted) {
         let mut coordinator = worker.own_conn(&catalog, gid.coordinator()).await?;
         let decision = coordinator.decision(&gid.to_string()).await?;
-        if decision.is_none_or(|is_committed| until_undone && !is_committed) {
+        if decision.is_none_or(|is_committed| until == Until::Undone && !is_committed) {
             waiting.push(gid);
         }
     }
