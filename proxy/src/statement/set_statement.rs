@@ -113,7 +113,7 @@ async fn evaluate_assignments(
     };
     let assigned: Assigned = session.cancellable(query).await??.into();
     if is_constant(&set.lexed.tokens) {
-        cache_values(session, assignments, &assigned);
+        cache_values(&session.worker, assignments, &assigned);
     }
     Ok(assigned)
 }

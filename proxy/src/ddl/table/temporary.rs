@@ -18,7 +18,7 @@ use sql::{ObjectName, Op, TokenKind};
 /// Returns the shard on which the session has, or may have, the statement's temporary tables. Stored programs
 /// can create them on any shard they run on.
 async fn shard_of(session: &mut Session, ddl: &Ddl) -> Result<Option<ShardId>, ExecError> {
-    let shards = owning_shards(session);
+    let shards = owning_shards(&session.branches);
     if shards.len() > 1 {
         for shard in &shards {
             for table in existing_tables(ddl) {

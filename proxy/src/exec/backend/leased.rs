@@ -171,7 +171,12 @@ pub(crate) fn request(session: &Session, run: Run<'_>) -> Request {
     {
         return run.request();
     }
-    let text = session_functions::replace(session, run.text, &run.lexed.tokens);
+    let text = session_functions::replace(
+        &session.worker,
+        &session.client,
+        run.text,
+        &run.lexed.tokens,
+    );
     request_with(session, run, text)
 }
 

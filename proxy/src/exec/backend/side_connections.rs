@@ -58,7 +58,7 @@ impl SideConns {
         mut settings: Settings,
         level: &str,
     ) -> Result<Self, ExecError> {
-        settings.set(isolation_variable(session), level);
+        settings.set(isolation_variable(&session.worker), level);
         // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
         settings.set("lock_wait_timeout", "1");
         let settings = session.worker.intern(settings);

@@ -151,7 +151,7 @@ async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Execut
     if let Err(refused) = session.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary_tables::authorize_temporary(session, run, refused)).await?;
     }
-    if inexact_account::is_possible(session) {
+    if inexact_account::is_possible(&session.client, &mut session.branches) {
         Box::pin(inexact_account::authorize(session, run)).await?;
     }
     check_safe_update(&session.worker, &run.plan.changes)?;
@@ -175,7 +175,12 @@ async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Execut
         .cross_shard_use
         .take_if(|_| !is_nested);
     if run.plan.flags.named_locks {
-        Box::pin(named_locks::update(session, run)).await;
+        Box::pin(named_locks::update(
+            &session.worker,
+            &mut session.branches,
+            run,
+        ))
+        .await;
     }
     if let Ok(outcome) = &mut done
         && run.plan.flags.changes_rows

@@ -185,11 +185,11 @@ impl Attempts {
     /// Releases what the attempts hold.
     pub(super) async fn finish(self, session: &mut Session, done: &ExecResult, run: Run<'_>) {
         if self.protection != Protection::None {
-            key_updates::end(session, done).await;
+            key_updates::end(&mut session.client, &mut session.branches, done).await;
         }
         let outcome = done.as_ref().ok();
         if self.protection == Protection::Snapshot {
-            snapshot::close_hidden(session, outcome).await;
+            snapshot::close_hidden(&mut session.branches, outcome).await;
         }
         if outcome.is_some_and(|outcome| outcome.bytes > UNDERESTIMATED_BYTES) {
             run.plan.estimates.clear();

@@ -27,7 +27,7 @@ pub(super) fn run_operator<'a>(
             properties.needs_read_views && snapshot::open_hidden(session, tree.plan, operator);
         let attempt = execute(session, operator, run, tree).await;
         if is_hidden {
-            snapshot::close_hidden(session, attempt.as_ref().ok()).await;
+            snapshot::close_hidden(&mut session.branches, attempt.as_ref().ok()).await;
         }
         let profile = &session.client.statement.profile;
         match &attempt {

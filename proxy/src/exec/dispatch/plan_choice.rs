@@ -105,7 +105,7 @@ fn ruled_out_by_session(session: &Session, query: &QueryPlan) -> Strategies {
     let is_single =
         client.transactions.mode.unwrap_or(client.default_mode) == TransactionMode::Single;
     if is_single
-        && !snapshot::is_autocommit_read(session, query)
+        && !snapshot::is_autocommit_read(&session.client, &session.branches, query)
         && !session.branches.transaction.is_hidden()
     {
         out.insert(Strategy::LookupJoin);

@@ -48,7 +48,8 @@ async fn describe_text(
     };
     // The current session values have the same types as those of any later execution.
     let replaced = plan.flags.uses_session_values();
-    let replaced = replaced.then(|| session_functions::replace(session, text, &lexed.tokens));
+    let replaced = replaced
+        .then(|| session_functions::replace(&session.worker, &session.client, text, &lexed.tokens));
     let text = replaced.as_deref().unwrap_or(text);
     match prepare_on(session, shard, text, plan, is_one_off).await {
         Err(ExecError::Server(err)) if err.code == ER_NO_SUCH_TABLE => {

@@ -29,7 +29,7 @@ pub(crate) async fn execute(session: &mut Session, run: Run<'_>) -> ExecResult {
     let has_unknown_table = matches!(&run.plan.plan, Plan::Temporary(_));
     if (is_routed || has_unknown_table) && !run.plan.tables.is_empty() {
         if session.branches.iter().any(|b| b.pins.may_have_tables()) {
-            Box::pin(temporary_tables::check_shadowed(session, run)).await?;
+            Box::pin(temporary_tables::check_shadowed(&mut session.branches, run)).await?;
         }
         if session.client.transactions.consistent_read.is_on() {
             Box::pin(control::begin_with_snapshot(session, run)).await?;
@@ -105,7 +105,12 @@ pub(crate) async fn system_table_query(
         return Ok(None);
     };
     Ok(match &**local {
-        Local::AccountTables(names) => Some(account_tables::rewrite_query(session, names, run)),
+        Local::AccountTables(names) => Some(account_tables::rewrite_query(
+            &session.worker,
+            &session.client,
+            names,
+            run,
+        )),
         Local::ServerTables(names) => {
             Some(server_tables::rewrite_query(session, names, run, warnings).await?)
         }
@@ -118,7 +123,12 @@ pub(crate) async fn system_table_query(
 
 /// Substitutes the values of USER() and similar functions in an INSERT ... VALUES, and replans it.
 async fn with_session_values(session: &mut Session, run: Run<'_>) -> ExecResult {
-    let text = session_functions::replace(session, run.text, &run.lexed.tokens);
+    let text = session_functions::replace(
+        &session.worker,
+        &session.client,
+        run.text,
+        &run.lexed.tokens,
+    );
     if text == run.text {
         return Err(InsertError::InsertSessionFunction.into());
     }

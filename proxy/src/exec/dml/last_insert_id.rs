@@ -60,7 +60,7 @@ async fn look_up(
         return Ok(None);
     };
     let mut settings = Settings::default();
-    settings.set(isolation_variable(session), "'READ-UNCOMMITTED'");
+    settings.set(isolation_variable(&session.worker), "'READ-UNCOMMITTED'");
     // An ALTER TABLE may be waiting for the session's transaction, and this read would queue behind it.
     settings.set("lock_wait_timeout", "1");
     let settings = &session.worker.intern(settings);

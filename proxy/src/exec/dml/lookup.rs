@@ -13,6 +13,7 @@ use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Write, WriteResult, info_number};
+use crate::session::branches::Branches;
 use crate::session::locked_rows::LockedRow;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::{KeyValue, ShardId, Table};
@@ -34,7 +35,7 @@ impl Execute for LookupRoute {
             return Err(NoResult::Declined("a miss would consume SET TRANSACTION"));
         }
         session.branches.check_aborted().await?;
-        let shard = match locked_row(session, &self.select, run).map(|row| row.shard) {
+        let shard = match locked_row(&session.branches, &self.select, run).map(|row| row.shard) {
             Some(shard) => shard,
             None => find_shard(session, self).await?.ok_or(NOT_FOUND)?,
         };
@@ -52,9 +53,8 @@ impl Execute for LookupRoute {
     }
 }
 
-fn locked_row<'s>(session: &'s Session, select: &str, run: Run<'_>) -> Option<&'s LockedRow> {
-    session
-        .branches
+fn locked_row<'s>(branches: &'s Branches, select: &str, run: Run<'_>) -> Option<&'s LockedRow> {
+    branches
         .transaction
         .open()?
         .locked_rows
@@ -71,7 +71,7 @@ pub(crate) fn shard_of_reread(
         return None;
     }
     let select = query.unique_read(&run.route_context(session).args)?;
-    let shard = locked_row(session, &select, run)?.shard;
+    let shard = locked_row(&session.branches, &select, run)?.shard;
     // The snapshot of another branch may be from a time when the row was there.
     (!session.branches.others_open(shard)).then_some(shard)
 }
@@ -87,7 +87,7 @@ async fn run_in_transaction(
     session.branches.transaction.open_explicitly();
     let table = &route.table;
     let is_locked =
-        locked_row(session, &route.select, run).is_some_and(|row| route.keeps(&row.key));
+        locked_row(&session.branches, &route.select, run).is_some_and(|row| route.keeps(&row.key));
     // Set the table's rows aside, because any write makes the transaction forget them.
     let open = session.branches.transaction.open_mut();
     let mut rows = open
@@ -155,7 +155,7 @@ async fn write_and_commit(
     shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
-    if can_write_unlocked(session, query, route) {
+    if can_write_unlocked(&session.branches, query, route) {
         let write = Write::same(&[shard], leased::request(session, run), query.flags);
         let result = cross_shard_write::execute_autocommit(session, write).await?;
         if result.ok.affected_rows > 0
@@ -179,13 +179,13 @@ async fn write_and_commit(
 }
 
 /// Returns true if a write is complete when it matches a row, and can be repeated when it matches none.
-fn can_write_unlocked(session: &Session, query: &QueryPlan, route: &LookupRoute) -> bool {
+fn can_write_unlocked(branches: &Branches, query: &QueryPlan, route: &LookupRoute) -> bool {
     let flags = query.flags;
     route.rows == 1
         && !route.assigns_sharding_key()
         && route.table.definition.triggers.is_empty()
         && !(flags.non_deterministic || flags.named_locks || flags.sequences)
-        && session.branches.are_unused()
+        && branches.are_unused()
 }
 
 fn respond(session: &mut Session, shard: ShardId, result: WriteResult, run: Run<'_>) -> Outcome {

@@ -183,7 +183,12 @@ fn batch_write(
         if run.plan.flags.uses_session_values()
             && let Ok(lexed) = session.lex(&sql.text)
         {
-            sql.text = session_functions::replace(session, &sql.text, &lexed.tokens);
+            sql.text = session_functions::replace(
+                &session.worker,
+                &session.client,
+                &sql.text,
+                &lexed.tokens,
+            );
         }
         let Some(bound) = run.bound.filter(|_| !sql.params.is_empty()) else {
             return Request::Query(sql.text.into());

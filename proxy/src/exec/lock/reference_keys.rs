@@ -90,7 +90,7 @@ async fn expected_rows(
     route: &KeyLockRoute,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
-    let isolation = isolation_variable(session);
+    let isolation = isolation_variable(&session.worker);
     let time = time_of(session, run);
     run_steps(session, None, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);

@@ -5,7 +5,10 @@
 //! accounts of its own on a shard, as before it has registered, uses the configured one for all users.
 
 use crate::exec::Run;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::{GrantLevel, Grants, ShardId};
 use errors::PrivilegeError;
 use std::sync::Arc;
@@ -16,18 +19,18 @@ const NO_ACCOUNTS: &str = "this proxy has no accounts of its own on a shard; it 
     and a manager_user to create them";
 
 /// Returns true if a shard account of the session may differ from its user's privileges.
-pub(crate) fn is_possible(session: &mut Session) -> bool {
-    session.client.user.is_catalog_user()
-        && (!session.client.access.is_checked_by_shards
-            || session
-                .branches
-                .has_other_account(session.client.class.account))
+pub(crate) fn is_possible(client: &ClientState, branches: &mut Branches) -> bool {
+    client.user.is_catalog_user()
+        && (!client.access.is_checked_by_shards || branches.has_other_account(client.class.account))
 }
 
 /// Returns the privileges of each held connection's account; `None` if they are no longer known.
-pub(crate) fn held_privileges(session: &mut Session) -> Vec<(ShardId, Option<Arc<Grants>>)> {
-    let accounts = &session.worker.shared.directory.accounts;
-    let held = session.branches.iter_mut().filter_map(|branch| {
+pub(crate) fn held_privileges(
+    worker: &Worker,
+    branches: &mut Branches,
+) -> Vec<(ShardId, Option<Arc<Grants>>)> {
+    let accounts = &worker.shared.directory.accounts;
+    let held = branches.iter_mut().filter_map(|branch| {
         let account = branch.conn().ok()?.class.account.rows();
         Some((branch.shard, accounts.hold(account)))
     });
@@ -45,11 +48,25 @@ pub(crate) async fn authorize(session: &mut Session, run: Run<'_>) -> Result<(),
         for name in &run.plan.tables {
             if let Some(view) = run.catalog.tables.get(name).filter(|t| t.is_view()) {
                 let defining = view.defining_shard(run.catalog).unwrap_or(shard);
-                refuse_invoker(session, defining, &GrantLevel::Table(name.clone()), why).await?;
+                refuse_invoker(
+                    &session.worker,
+                    &session.client,
+                    defining,
+                    &GrantLevel::Table(name.clone()),
+                    why,
+                )
+                .await?;
             }
         }
         for routine in run.plan.privileges.routines() {
-            refuse_invoker(session, shard, &GrantLevel::Routine(routine.clone()), why).await?;
+            refuse_invoker(
+                &session.worker,
+                &session.client,
+                shard,
+                &GrantLevel::Routine(routine.clone()),
+                why,
+            )
+            .await?;
         }
     }
     Ok(())
@@ -65,7 +82,7 @@ fn lenient_shards(
     if grants.is_superuser() {
         return Ok(shards);
     }
-    for (shard, held) in held_privileges(session) {
+    for (shard, held) in held_privileges(&session.worker, &mut session.branches) {
         if !held.is_some_and(|held| grants.includes(&held)) {
             shards.push((shard, REVOKED));
         }
@@ -81,15 +98,16 @@ fn lenient_shards(
 }
 
 async fn refuse_invoker(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     shard: ShardId,
     object: &GrantLevel,
     why: &'static str,
 ) -> Result<(), ExecError> {
     // A query on a held connection would replace its diagnostics.
-    let pool = session.worker.pool(shard)?;
-    let settings = &session.client.settings.plain;
-    let mut lease = pool.lease(session.client.class, settings, None).await?;
+    let pool = worker.pool(shard)?;
+    let settings = &client.settings.plain;
+    let mut lease = pool.lease(client.class, settings, None).await?;
     if lease.conn()?.runs_as_invoker(object).await? {
         let object = object.to_string();
         return Err(PrivilegeError::InvokerUnchecked { object, why }.into());

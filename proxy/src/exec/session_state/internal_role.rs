@@ -5,7 +5,9 @@
 use super::inexact_account::held_privileges;
 use super::statement_variables::run_with_variables;
 use crate::exec::Run;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::Worker;
 use catalog::Table;
 use errors::number::{ER_NO_SUCH_USER, ER_VIEW_INVALID};
 use router::Operator;
@@ -58,7 +60,7 @@ pub(crate) async fn needed(
     let runs_code = plan.privileges.calls_routines() || plan.flags.stored_code && !views.is_empty();
     // A held connection may still have the account from before a GRANT, which may lack the role.
     let lacks_role = session.branches.has_other_account(client.class.account)
-        && held_privileges(session)
+        && held_privileges(&session.worker, &mut session.branches)
             .iter()
             .any(|(_, held)| held.as_ref().is_none_or(|held| !role.is_needed_by(held)));
     if runs_code
@@ -69,7 +71,7 @@ pub(crate) async fn needed(
         return Ok(None);
     }
     for view in views {
-        if !may_read_view(session, view, run).await? {
+        if !may_read_view(&session.worker, &session.client, view, run).await? {
             return Ok(None);
         }
     }
@@ -77,14 +79,17 @@ pub(crate) async fn needed(
 }
 
 /// Asks a server whether the user may read a view, which also depends on its definer and SQL SECURITY.
-async fn may_read_view(session: &Session, view: &Table, run: Run<'_>) -> Result<bool, ExecError> {
+async fn may_read_view(
+    worker: &Worker,
+    client: &ClientState,
+    view: &Table,
+    run: Run<'_>,
+) -> Result<bool, ExecError> {
     let shard = view.defining_shard(run.catalog);
-    let pool = session
-        .worker
-        .pool(shard.ok_or_else(router::plan::no_shards)?)?;
-    let settings = &session.client.settings.plain;
-    let database = session.client.database.on_servers();
-    let mut lease = pool.lease(session.client.class, settings, database).await?;
+    let pool = worker.pool(shard.ok_or_else(router::plan::no_shards)?)?;
+    let settings = &client.settings.plain;
+    let database = client.database.on_servers();
+    let mut lease = pool.lease(client.class, settings, database).await?;
     let conn = lease.conn()?;
     conn.plan_session(settings, database);
     match conn.check_view(&view.name).await? {

@@ -1,11 +1,12 @@
 //! The transaction isolation level of a session.
 
 use crate::session::Session;
+use crate::worker::Worker;
 use shard::Isolation;
 
 /// Returns the name of the isolation level variable for the servers' flavor.
-pub(crate) fn isolation_variable(session: &Session) -> &'static str {
-    session.worker.flavor.get().isolation_variable()
+pub(crate) fn isolation_variable(worker: &Worker) -> &'static str {
+    worker.flavor.get().isolation_variable()
 }
 
 /// Returns the level of the open or next transaction: the session's choice, or else the server default.

@@ -2,7 +2,8 @@
 //! of primary. A server cannot list a connection's locks, so it is asked about each name that was used.
 
 use crate::exec::Run;
-use crate::session::Session;
+use crate::session::branches::Branches;
+use crate::worker::Worker;
 use router::bind::args::ParamRef;
 use sql::ident::name_of;
 use sql::{Op, TokenKind};
@@ -13,9 +14,8 @@ const NAMES_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 192;
 
 /// Updates the session's pins after a statement that calls a named-lock function, whatever its result.
-pub(crate) async fn update(session: &mut Session, run: Run<'_>) {
-    let pinned = session
-        .branches
+pub(crate) async fn update(worker: &Worker, branches: &mut Branches, run: Run<'_>) {
+    let pinned = branches
         .iter_mut()
         .filter(|b| b.pins.named_locks || b.pins.released_locks);
     let Some(branch) = pinned.max_by_key(|b| b.pins.named_locks) else {
@@ -32,7 +32,7 @@ pub(crate) async fn update(session: &mut Session, run: Run<'_>) {
     }
     // A prepared statement or a cursor can take locks unnoticed.
     names.is_incomplete |= branch.pins.sql_prepare || branch.pins.cursor;
-    if names.is_incomplete || !session.worker.may_fail_over() {
+    if names.is_incomplete || !worker.may_fail_over() {
         return;
     }
     if !names.known.is_empty() {

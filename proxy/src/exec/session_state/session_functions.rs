@@ -1,8 +1,8 @@
 //! Rewrites the parts of a statement that a shard would get wrong. Substitutes the session's values for
 //! FOUND_ROWS() and similar functions, and restricts trigger listings to the clients' triggers.
 
-use crate::session::Session;
 use crate::session::client_state::ClientState;
+use crate::worker::Worker;
 use sql::Flavor;
 use sql::lexer::{Op, Token, TokenKind};
 use sql::literal::quote_string_in;
@@ -12,9 +12,13 @@ use sql::splice::Splices;
 const BIG: u64 = 1_000_000_000_000;
 
 /// Returns the text with the session's values substituted.
-pub(crate) fn replace(session: &Session, text: &[u8], tokens: &[Token]) -> Vec<u8> {
-    let client = &session.client;
-    let flavor = session.worker.flavor.get();
+pub(crate) fn replace(
+    worker: &Worker,
+    client: &ClientState,
+    text: &[u8],
+    tokens: &[Token],
+) -> Vec<u8> {
+    let flavor = worker.flavor.get();
     let mut splices = Splices::default();
     for (range, with) in router::analyze::system_tables::undo_trigger_filter::replaced(
         client.database.name(),

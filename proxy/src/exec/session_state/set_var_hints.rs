@@ -5,7 +5,9 @@
 use super::statement_variables::{cache_values, run_with_variables};
 use crate::exec::backend::side_connections::run_on_shard;
 use crate::exec::{Run, any_shard};
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use crate::worker::text_caches::Assigned;
 use errors::PrepareError;
 use router::{Operator, Plan};
@@ -75,7 +77,7 @@ pub(crate) async fn run(
         Some(assigned) => assigned,
         None => evaluate_hints(session, comment, &hints, run).await?,
     };
-    check_parsing(session, &assigned, run)?;
+    check_parsing(&session.worker, &session.client, &assigned, run)?;
     let mut text = run.text.to_vec();
     blank_out(&mut text[range], &hints);
     run_with_variables(session, &assigned, async |session| {
@@ -106,22 +108,22 @@ async fn evaluate_hints(
     let assigned: Assigned = evaluating.await?.ok_or_else(refusal)?.into();
     // Not cacheable: a timestamp of 0 evaluates to the current time.
     if !names.iter().any(|n| n == "timestamp") {
-        cache_values(session, comment, &assigned);
+        cache_values(&session.worker, comment, &assigned);
     }
     Ok(assigned)
 }
 
 /// Refuses variables under which the text would parse differently than under the session's settings.
-fn check_parsing(session: &Session, assigned: &Assigned, run: Run<'_>) -> Result<(), ExecError> {
+fn check_parsing(
+    worker: &Worker,
+    client: &ClientState,
+    assigned: &Assigned,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
     let value = |name: &str| assigned.iter().find(|(n, _)| n == name).map(|(_, v)| v);
     if let Some(hinted) = value("sql_mode") {
-        let default = session.worker.shared.defaults().sql_mode().to_string();
-        let current = session
-            .client
-            .settings
-            .all
-            .get("sql_mode")
-            .unwrap_or(&default);
+        let default = worker.shared.defaults().sql_mode().to_string();
+        let current = client.settings.all.get("sql_mode").unwrap_or(&default);
         let differs = |mode: &&str| current.contains(mode) != hinted.contains(mode);
         if PARSER_MODES.iter().any(differs) {
             return Err(unsupported(

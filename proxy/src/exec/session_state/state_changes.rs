@@ -2,8 +2,10 @@
 //! can be read back, and pins the connection for the rest.
 
 use super::user_variables;
+use crate::session::branches::Branches;
 use crate::session::setting_checks::check_supported;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use router::StatementFlags;
 use shard::Settings;
@@ -82,15 +84,19 @@ pub(crate) async fn sync_variables(
     session.client.settings.put(&session.worker, settings);
     // The session cannot continue without a variable that only the connection has.
     session.branches.held(shard)?.pins.stored_code |= !all_read;
-    check_temporary_tables(session, shard).await
+    check_temporary_tables(&session.worker, &mut session.branches, shard).await
 }
 
 /// Asks whether a connection's unknown state may include temporary tables. If not, the session can continue
 /// on another connection when the shard's primary changes.
-async fn check_temporary_tables(session: &mut Session, shard: ShardId) -> Result<(), ExecError> {
-    let branch = session.branches.held(shard)?;
+async fn check_temporary_tables(
+    worker: &Worker,
+    branches: &mut Branches,
+    shard: ShardId,
+) -> Result<(), ExecError> {
+    let branch = branches.held(shard)?;
     let is_settled = branch.has_only_variables || branch.pins.may_have_tables();
-    if session.worker.may_fail_over() && branch.lease.state_is_unknown() && !is_settled {
+    if worker.may_fail_over() && branch.lease.state_is_unknown() && !is_settled {
         branch.has_only_variables = !branch.conn()?.may_have_foreign_tables().await?;
     }
     Ok(())
@@ -123,7 +129,7 @@ pub(crate) async fn after_stored_code(
     let may_hide = conn.tracks_all_variables() && !conn.state_is_unknown();
     if may_hide && conn.has_unreported_changes().await? {
         conn.mark_state_unknown();
-        check_temporary_tables(session, shard).await?;
+        check_temporary_tables(&session.worker, &mut session.branches, shard).await?;
     }
     // SET TRANSACTION in stored code would apply to the connection's next transaction, in whichever session,
     // and no server reports it.

@@ -2,14 +2,15 @@
 
 use crate::session::setting_checks::check_supported;
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::Worker;
 use crate::worker::text_caches::Assigned;
 
 /// Maximum number of texts whose values a worker caches.
 const CACHE_ENTRIES_MAX: usize = 256;
 
 /// Caches the values that a server computed for a text. They must be the same for every session.
-pub(crate) fn cache_values(session: &Session, text: &[u8], assigned: &Assigned) {
-    let mut cache = session.worker.statement_variables.borrow_mut();
+pub(crate) fn cache_values(worker: &Worker, text: &[u8], assigned: &Assigned) {
+    let mut cache = worker.statement_variables.borrow_mut();
     if cache.len() >= CACHE_ENTRIES_MAX {
         cache.clear();
     }

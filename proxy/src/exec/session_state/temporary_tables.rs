@@ -1,6 +1,7 @@
 //! Detects a session's temporary tables by querying its connections.
 
 use crate::exec::Run;
+use crate::session::branches::Branches;
 use crate::session::{ExecError, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
@@ -26,8 +27,8 @@ const INTERRUPTED: [u16; 8] = [
 ];
 
 /// Returns the shards on which the session may have temporary tables.
-pub(crate) fn owning_shards(session: &Session) -> Vec<ShardId> {
-    let all = session.branches.iter().filter(|b| b.pins.may_have_tables());
+pub(crate) fn owning_shards(branches: &Branches) -> Vec<ShardId> {
+    let all = branches.iter().filter(|b| b.pins.may_have_tables());
     all.map(|b| b.shard).collect()
 }
 
@@ -69,7 +70,7 @@ pub(crate) async fn authorize_temporary(
     if tables.is_empty() || session.client.authorize(run.catalog, &needed).is_err() {
         return Err(refused);
     }
-    let [owner] = owning_shards(session)[..] else {
+    let [owner] = owning_shards(&session.branches)[..] else {
         return Err(refused);
     };
     for table in tables {
@@ -87,16 +88,16 @@ pub(crate) async fn definition(
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
     session.acquire_to_read(shard, false).await?;
-    read_definition(session, shard, table).await
+    read_definition(&mut session.branches, shard, table).await
 }
 
 /// Like [`definition`], but uses the connection in its current state. `table` must include its database.
 async fn read_definition(
-    session: &mut Session,
+    branches: &mut Branches,
     shard: ShardId,
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
-    let conn = session.branches.held(shard)?.conn()?;
+    let conn = branches.held(shard)?.conn()?;
     match conn.table_definition(&table.quoted()).await {
         Ok(text) => Ok(
             schema::show_create::is_temporary_table(&text).then(|| schema::with_backticks(text))
@@ -106,21 +107,21 @@ async fn read_definition(
             Err(ExecError::Server(err))
         }
         Err(ShardError::Server { .. }) => Ok(None),
-        Err(e) => Err(session.branches.lost(shard, e).await),
+        Err(e) => Err(branches.lost(shard, e).await),
     }
 }
 
 /// Refuses a statement that would bypass a temporary table. A temporary table shadows the permanent table of
 /// the same name, even one created later, but only if all the statement's tables are on its shard.
-pub(crate) async fn check_shadowed(session: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    for owner in owning_shards(session) {
-        check_shadowed_on(session, owner, run).await?;
+pub(crate) async fn check_shadowed(branches: &mut Branches, run: Run<'_>) -> Result<(), ExecError> {
+    for owner in owning_shards(branches) {
+        check_shadowed_on(branches, owner, run).await?;
     }
     Ok(())
 }
 
 async fn check_shadowed_on(
-    session: &mut Session,
+    branches: &mut Branches,
     owner: ShardId,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
@@ -139,7 +140,7 @@ async fn check_shadowed_on(
             name: name.table.clone(),
         };
         // This is only a check, so the shard must not join the transaction.
-        if read_definition(session, owner, &object).await?.is_some() {
+        if read_definition(branches, owner, &object).await?.is_some() {
             return Err(DdlError::TemporaryTableShard.into());
         }
     }

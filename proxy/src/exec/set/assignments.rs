@@ -3,6 +3,7 @@
 use crate::exec::Run;
 use crate::exec::session_state::session_functions;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use errors::SettingError;
 use sql::ident::quote_name;
 use sql::literal::quote_string;
@@ -57,14 +58,14 @@ impl ServerSet {
                 out.expressions.push(value.clone());
                 out.note_assigned(&value, &session.lex(&value)?);
             }
-            out.add(session, a, &value)?;
+            out.add(&session.worker, a, &value)?;
         }
         Ok(out)
     }
 
     fn add(
         &mut self,
-        session: &Session,
+        worker: &Worker,
         assignment: &Assignment,
         value: &[u8],
     ) -> Result<(), ExecError> {
@@ -102,7 +103,7 @@ impl ServerSet {
                 isolation,
                 read_only,
                 ..
-            } => self.add_transaction(session, isolation.as_deref(), *read_only),
+            } => self.add_transaction(worker, isolation.as_deref(), *read_only),
         }
         Ok(())
     }
@@ -123,11 +124,11 @@ impl ServerSet {
     /// Adds SET SESSION TRANSACTION as the equivalent variable assignments.
     fn add_transaction(
         &mut self,
-        session: &Session,
+        worker: &Worker,
         isolation: Option<&str>,
         read_only: Option<bool>,
     ) {
-        let prefix = if session.worker.flavor.get().mariadb {
+        let prefix = if worker.flavor.get().mariadb {
             "tx"
         } else {
             "transaction"
@@ -195,5 +196,10 @@ pub(super) fn value_text(
         return Ok(value.to_vec());
     }
     let lexed = session.lex(value)?;
-    Ok(session_functions::replace(session, value, &lexed.tokens))
+    Ok(session_functions::replace(
+        &session.worker,
+        &session.client,
+        value,
+        &lexed.tokens,
+    ))
 }

@@ -73,7 +73,12 @@ pub(super) async fn run(
         settings.set(name, value);
     }
     check_size(&settings)?;
-    transaction_characteristics::take_next(session, list, &mut settings)?;
+    transaction_characteristics::take_next(
+        &session.client,
+        &mut session.branches,
+        list,
+        &mut settings,
+    )?;
     transaction_characteristics::preserve(session, &settings, run).await?;
     session.client.settings.put(&session.worker, settings);
     Ok(conditions)

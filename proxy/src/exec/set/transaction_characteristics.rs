@@ -3,6 +3,8 @@
 
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::settings::is_on;
 use crate::session::{ExecError, Session};
 use errors::SettingError;
@@ -23,11 +25,12 @@ fn characteristic(a: &Assignment) -> Option<&str> {
 /// Moves values meant for the next transaction only out of the new settings. A session-level value overrides
 /// an earlier one for the next transaction.
 pub(super) fn take_next(
-    session: &mut Session,
+    client: &ClientState,
+    branches: &mut Branches,
     list: &[Assignment],
     after: &mut Settings,
 ) -> Result<(), ExecError> {
-    if session.branches.in_transaction() {
+    if branches.in_transaction() {
         let is_for_next = |a: &Assignment| a.is_unscoped && characteristic(a).is_some();
         return if list.iter().any(is_for_next) {
             Err(SettingError::InTransaction.into())
@@ -35,7 +38,7 @@ pub(super) fn take_next(
             Ok(())
         };
     }
-    let mut next = session.branches.next.take().unwrap_or_default();
+    let mut next = branches.next.take().unwrap_or_default();
     let set = after.clone();
     for a in list {
         if let SetTarget::Transaction {
@@ -57,10 +60,10 @@ pub(super) fn take_next(
             next.read_only = value.map(is_on)
         }
         if a.is_unscoped {
-            after.restore(name, &session.client.settings.all);
+            after.restore(name, &client.settings.all);
         }
     }
-    session.branches.next = Some(next).filter(|next| *next != Default::default());
+    branches.next = Some(next).filter(|next| *next != Default::default());
     Ok(())
 }
 

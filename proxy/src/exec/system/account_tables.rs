@@ -4,7 +4,8 @@ use super::privilege_tables;
 use super::table_substitution::{Substitution, substitute_tables};
 use super::text_row::{Row, row};
 use crate::exec::Run;
-use crate::session::Session;
+use crate::session::client_state::ClientState;
+use crate::worker::Worker;
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
 use router::analyze::system_tables::account_tables::{AccountTable, Accounts};
@@ -12,23 +13,33 @@ use router::plan::utility::listing;
 use sql::literal::quote_string_in;
 
 /// Returns the query with the account tables replaced by derived tables that list the users.
-pub(crate) fn rewrite_query(session: &Session, names: &[AccountTable], run: Run<'_>) -> Vec<u8> {
-    let mode = session.client.settings.mode;
+pub(crate) fn rewrite_query(
+    worker: &Worker,
+    client: &ClientState,
+    names: &[AccountTable],
+    run: Run<'_>,
+) -> Vec<u8> {
+    let mode = client.settings.mode;
     let substitution = |name: &AccountTable| Substitution {
         tokens: name.tokens.clone(),
         name: name.table.name(),
         role: name.role,
-        rows: rows_query(session, run.catalog, name.table, mode),
+        rows: rows_query(worker, client, run.catalog, name.table, mode),
     };
     substitute_tables(names.iter().map(substitution).collect(), run)
 }
 
 /// Returns the rows of a table of `information_schema`, which shows other accounts only to a user who may
 /// read the grant tables.
-fn privilege_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
-    let own = session.client.user.account();
-    let from_config = &session.worker.shared.users;
-    let grants = session.client.privileges(catalog).unwrap_or_default();
+fn privilege_rows(
+    worker: &Worker,
+    client: &ClientState,
+    catalog: &Catalog,
+    table: Accounts,
+) -> Vec<Row> {
+    let own = client.user.account();
+    let from_config = &worker.shared.users;
+    let grants = client.privileges(catalog).unwrap_or_default();
     let sees_all = grants.on_database("mysql").has(Privilege::Select);
     let superusers = from_config.config_user_names();
     let superusers = superusers.map(|name| (UserName::new(name, None), Grants::everything()));
@@ -43,9 +54,9 @@ fn privilege_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Vec<
 }
 
 /// Returns the rows of a table of the `mysql` schema.
-fn grant_table_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Vec<Row> {
+fn grant_table_rows(worker: &Worker, catalog: &Catalog, table: Accounts) -> Vec<Row> {
     let mut rows = Vec::new();
-    let from_config = &session.worker.shared.users;
+    let from_config = &worker.shared.users;
     if table == Accounts::Users {
         let all = PrivilegeSet::ALL.with(Privilege::GrantOption.into());
         rows.extend(
@@ -89,12 +100,18 @@ fn grant_table_rows(session: &Session, catalog: &Catalog, table: Accounts) -> Ve
 }
 
 /// Builds a query that returns the rows of an account table.
-fn rows_query(session: &Session, catalog: &Catalog, table: Accounts, mode: sql::LexMode) -> String {
+fn rows_query(
+    worker: &Worker,
+    client: &ClientState,
+    catalog: &Catalog,
+    table: Accounts,
+    mode: sql::LexMode,
+) -> String {
     let lists_privileges = Accounts::OF_INFORMATION_SCHEMA.contains(&table);
     let rows = if lists_privileges {
-        privilege_rows(session, catalog, table)
+        privilege_rows(worker, client, catalog, table)
     } else {
-        grant_table_rows(session, catalog, table)
+        grant_table_rows(worker, catalog, table)
     };
     let query = |row: Row| {
         listing::row(Vec::from_iter(row.into_iter().map(|(n, v)| {

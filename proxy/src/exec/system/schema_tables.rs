@@ -31,7 +31,12 @@ pub(crate) async fn run(
         edit.columns = columns.await?;
     }
     let flavor = session.worker.flavor.get();
-    let text = session_functions::replace(session, run.text, &run.lexed.tokens);
+    let text = session_functions::replace(
+        &session.worker,
+        &session.client,
+        run.text,
+        &run.lexed.tokens,
+    );
     let lexed = session.lex(&text)?;
     let text = rewrite(
         (session.client.database.name(), flavor),

@@ -15,7 +15,7 @@ pub(crate) async fn run_atomically<T>(
     if implicit {
         session.branches.transaction.open_explicitly()
     } else {
-        control::savepoint(session, savepoint).await?
+        control::savepoint(&session.client, &mut session.branches, savepoint).await?
     }
     let done = async {
         if let Some(shard) = session.client.statement.temporary_shard {
@@ -33,11 +33,11 @@ pub(crate) async fn run_atomically<T>(
         (_, Err(ExecError::Gone)) => Err(ExecError::Gone),
         (true, Ok(done)) => control::commit_all(session).await.map(|()| done),
         (true, Err(stop)) => {
-            cross_shard_write::rollback_implicit(session, &stop).await;
+            cross_shard_write::rollback_implicit(&mut session.branches, &stop).await;
             Err(stop)
         }
         (false, Ok(done)) => {
-            control::forget_savepoint(session, savepoint).await?;
+            control::forget_savepoint(&mut session.branches, savepoint).await?;
             Ok(done)
         }
         // The whole transaction has ended, and the savepoint with it.
@@ -47,7 +47,7 @@ pub(crate) async fn run_atomically<T>(
                 .branches
                 .check_transaction(&session.client, &stop)
                 .await?;
-            control::rollback_to_savepoint(session, savepoint).await?;
+            control::rollback_to_savepoint(&mut session.branches, savepoint).await?;
             Err(stop)
         }
     }

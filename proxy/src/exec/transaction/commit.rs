@@ -8,8 +8,10 @@ mod two_phase;
 
 use crate::metrics::count;
 use crate::session::branch::Branch;
+use crate::session::branches::Branches;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
 use shard::TransactionEnd;
@@ -17,13 +19,16 @@ use smallvec::SmallVec;
 
 /// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
 /// shard, so it cannot decide for the others.
-async fn check_shards_in_cluster(session: &mut Session) -> Result<(), ExecError> {
-    let open = session.branches.iter().filter(|b| b.open).map(|b| b.shard);
+async fn check_shards_in_cluster(
+    worker: &Worker,
+    branches: &mut Branches,
+) -> Result<(), ExecError> {
+    let open = branches.iter().filter(|b| b.open).map(|b| b.shard);
     let open: SmallVec<[ShardId; 4]> = open.collect();
     if open.len() < 2 {
         return Ok(());
     }
-    let catalog = session.worker.catalog();
+    let catalog = worker.catalog();
     let Some(removed) = open.iter().find(|o| !catalog.shards.contains_key(o)) else {
         return Ok(());
     };
@@ -31,7 +36,7 @@ async fn check_shards_in_cluster(session: &mut Session) -> Result<(), ExecError>
         "{} has been removed from the cluster",
         catalog.shard_name(*removed)
     );
-    session.branches.rollback_all().await;
+    branches.rollback_all().await;
     Err(TransactionError::RolledBack { cause }.into())
 }
 
@@ -51,13 +56,20 @@ pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
     });
     let has_only_readers = session.branches.iter_mut().all(Branch::can_release);
     if gid.is_none() && !has_only_readers {
-        one_phase::check_branches_live(session).await?;
+        one_phase::check_branches_live(&mut session.branches).await?;
     }
-    check_shards_in_cluster(session).await?;
-    lock_holders::check(session).await?;
+    check_shards_in_cluster(&session.worker, &mut session.branches).await?;
+    lock_holders::check(&session.worker, &mut session.branches).await?;
     let moved = session.branches.transaction.open().map(|open| open.moved);
     let announced = match moved.filter(|tables| !tables.is_empty()) {
-        Some(tables) => Some(Box::pin(key_update_announcement::announce(session, tables)).await?),
+        Some(tables) => Some(
+            Box::pin(key_update_announcement::announce(
+                &session.worker,
+                &mut session.branches,
+                tables,
+            ))
+            .await?,
+        ),
         None => None,
     };
     if has_only_readers && session.branches.iter().nth(1).is_some() {
@@ -98,7 +110,7 @@ pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
         session.branches.keep_if_pinned(branch);
     }
     if let (Some(announced), Ok(true)) = (announced, &done) {
-        announced.end(session);
+        announced.end(&session.worker);
     }
     done.map(drop)
 }

@@ -4,6 +4,8 @@
 pub(crate) use super::commit::commit_all;
 use super::{lock_tables, snapshot};
 use crate::exec::Run;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::SameName;
@@ -49,16 +51,21 @@ pub(crate) async fn run(session: &mut Session, statement: &Statement, run: Run<'
             }
             session.client.release |= completion.release;
         }
-        Statement::Savepoint(name) => savepoint(session, name).await?,
+        Statement::Savepoint(name) => {
+            savepoint(&session.client, &mut session.branches, name).await?
+        }
         Statement::RollbackTo(name) => {
-            let index = find_savepoint(session, name).await?;
-            rollback_branches_to(session, name).await?;
-            truncate_savepoints(session, index + 1);
+            let index = find_savepoint(&mut session.branches, name).await?;
+            rollback_branches_to(&mut session.branches, name).await?;
+            truncate_savepoints(&mut session.branches, index + 1);
         }
         Statement::Release(name) => {
-            let index = find_savepoint(session, name).await?;
-            on_open_branches(session, async |conn| conn.release_savepoint(name).await).await?;
-            truncate_savepoints(session, index);
+            let index = find_savepoint(&mut session.branches, name).await?;
+            on_open_branches(&mut session.branches, async |conn| {
+                conn.release_savepoint(name).await
+            })
+            .await?;
+            truncate_savepoints(&mut session.branches, index);
         }
         // Refused by the planner.
         Statement::Xa => {}
@@ -71,7 +78,7 @@ async fn begin(session: &mut Session, begin: Begin, run: Run<'_>) -> Result<(), 
     let next = session.branches.next.take();
     let next = next.filter(|_| !session.branches.in_transaction());
     commit_all(session).await?;
-    lock_tables::unlock_all(session).await?;
+    lock_tables::unlock_all(&mut session.branches).await?;
     session.branches.end_claims();
     session.branches.next = next;
     session.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
@@ -103,53 +110,57 @@ pub(crate) async fn begin_with_snapshot(
 
 /// Runs a command on all open branches in parallel. A failure aborts the transaction.
 async fn on_open_branches(
-    session: &mut Session,
+    branches: &mut Branches,
     run: impl AsyncFn(&mut ServerConn) -> Result<(), ShardError>,
 ) -> Result<(), ExecError> {
     let run = &run;
-    let open = session.branches.iter_mut().filter(|b| b.open);
+    let open = branches.iter_mut().filter(|b| b.open);
     let running = open.map(|branch| async move { run(branch.idle_conn()?).await });
     let done: Result<(), ShardError> = join_all(running).await.into_iter().collect();
     match done {
         Ok(()) => Ok(()),
-        Err(e) => Err(session.branches.abort(e).await),
+        Err(e) => Err(branches.abort(e).await),
     }
 }
 
-async fn rollback_branches_to(session: &mut Session, name: &str) -> Result<(), ExecError> {
-    if let Some(open) = session.branches.transaction.open_mut() {
+async fn rollback_branches_to(branches: &mut Branches, name: &str) -> Result<(), ExecError> {
+    if let Some(open) = branches.transaction.open_mut() {
         // Rows may return to other shards, and servers may release locks.
         open.locked_rows = Default::default();
     }
-    on_open_branches(session, async |conn| conn.rollback_to(name).await).await
+    on_open_branches(branches, async |conn| conn.rollback_to(name).await).await
 }
 
 /// Rolls back to an internal savepoint and forgets it.
 pub(crate) async fn rollback_to_savepoint(
-    session: &mut Session,
+    branches: &mut Branches,
     name: &str,
 ) -> Result<(), ExecError> {
-    let index = find_savepoint(session, name).await?;
-    rollback_branches_to(session, name).await?;
-    truncate_savepoints(session, index);
+    let index = find_savepoint(branches, name).await?;
+    rollback_branches_to(branches, name).await?;
+    truncate_savepoints(branches, index);
     Ok(())
 }
 
 /// Forgets an internal savepoint. On the shards it remains until the next one of that name replaces it.
-pub(crate) async fn forget_savepoint(session: &mut Session, name: &str) -> Result<(), ExecError> {
-    let index = find_savepoint(session, name).await?;
-    truncate_savepoints(session, index);
+pub(crate) async fn forget_savepoint(branches: &mut Branches, name: &str) -> Result<(), ExecError> {
+    let index = find_savepoint(branches, name).await?;
+    truncate_savepoints(branches, index);
     Ok(())
 }
 
 /// Sets a savepoint on every branch.
-pub(crate) async fn savepoint(session: &mut Session, name: &str) -> Result<(), ExecError> {
-    if !session.branches.in_transaction() && session.client.settings.autocommit {
+pub(crate) async fn savepoint(
+    client: &ClientState,
+    branches: &mut Branches,
+    name: &str,
+) -> Result<(), ExecError> {
+    if !branches.in_transaction() && client.settings.autocommit {
         return Ok(());
     }
-    session.branches.check_aborted().await?;
-    session.branches.transaction.open_explicitly();
-    let known = session.branches.transaction.savepoints();
+    branches.check_aborted().await?;
+    branches.transaction.open_explicitly();
+    let known = branches.transaction.savepoints();
     if known.is_some_and(|list| list.len() >= SAVEPOINTS_MAX) {
         return Err(TransactionError::TooManySavepoints {
             max: SAVEPOINTS_MAX,
@@ -157,10 +168,10 @@ pub(crate) async fn savepoint(session: &mut Session, name: &str) -> Result<(), E
         .into());
     }
     // The savepoint is sent with each branch's next request; nothing happens there before that.
-    for branch in session.branches.iter_mut().filter(|b| b.open) {
+    for branch in branches.iter_mut().filter(|b| b.open) {
         branch.conn()?.plan_transaction_savepoint(name);
     }
-    if let Some(list) = session.branches.transaction.savepoints() {
+    if let Some(list) = branches.transaction.savepoints() {
         list.retain(|s| !s.is_name(name));
         list.push(name.to_string());
     }
@@ -168,9 +179,9 @@ pub(crate) async fn savepoint(session: &mut Session, name: &str) -> Result<(), E
 }
 
 /// Returns a savepoint's index in the list, or an error if it does not exist.
-async fn find_savepoint(session: &mut Session, name: &str) -> Result<usize, ExecError> {
-    session.branches.check_aborted().await?;
-    let known = session.branches.transaction.savepoints();
+async fn find_savepoint(branches: &mut Branches, name: &str) -> Result<usize, ExecError> {
+    branches.check_aborted().await?;
+    let known = branches.transaction.savepoints();
     let at = known.and_then(|list| list.iter().position(|s| s.is_name(name)));
     let missing = || TransactionError::NoSavepoint {
         name: name.to_string(),
@@ -178,8 +189,8 @@ async fn find_savepoint(session: &mut Session, name: &str) -> Result<usize, Exec
     Ok(at.ok_or_else(missing)?)
 }
 
-fn truncate_savepoints(session: &mut Session, len: usize) {
-    if let Some(list) = session.branches.transaction.savepoints() {
+fn truncate_savepoints(branches: &mut Branches, len: usize) {
+    if let Some(list) = branches.transaction.savepoints() {
         list.truncate(len);
     }
 }

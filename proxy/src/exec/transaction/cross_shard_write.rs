@@ -5,12 +5,14 @@ pub(crate) use crate::exec::backend::clock::{common_time, now_text};
 use crate::exec::backend::request::{Request, prepare_each};
 use crate::exec::backend::{insert_id, row_numbers};
 use crate::registry::Kill;
+use crate::session::branches::Branches;
 use crate::session::cancellation::{StatementCanceller, cancellable};
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
-use crate::worker::lock_waits;
+use crate::worker::{Worker, lock_waits};
 use catalog::ShardId;
 use errors::number::{
     ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT,
@@ -158,15 +160,15 @@ pub(crate) fn respond(
 }
 
 /// Rolls back the implicit transaction of a failed statement.
-pub(crate) async fn rollback_implicit(session: &mut Session, stop: &ExecError) {
-    let next = session.branches.next.take();
-    session.branches.rollback_all().await;
+pub(crate) async fn rollback_implicit(branches: &mut Branches, stop: &ExecError) {
+    let next = branches.next.take();
+    branches.rollback_all().await;
     // No transaction began, so SET TRANSACTION still applies to the next one.
     let is_refused = matches!(
         stop,
         ExecError::Server(err) if err.code == ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
     );
-    session.branches.next = next.filter(|_| is_refused);
+    branches.next = next.filter(|_| is_refused);
 }
 
 /// Runs the parts without responding to the client.
@@ -189,7 +191,7 @@ pub(crate) async fn execute(
         Ok(result) => result,
         Err(stop) => {
             if implicit {
-                rollback_implicit(session, &stop).await;
+                rollback_implicit(&mut session.branches, &stop).await;
             }
             return Err(stop);
         }
@@ -380,7 +382,15 @@ async fn run_parts(
         failed = failed.or(rest?);
     }
     let mut ok = combine_ok(write, &responses);
-    let warnings = match collect_warnings(session, write, &responses, &mut ok).await {
+    let warnings = match collect_warnings(
+        &session.worker,
+        &mut session.branches,
+        write,
+        &responses,
+        &mut ok,
+    )
+    .await
+    {
         // The server has committed. An error, such as that of a late KILL, would deny it.
         Err(_) if !session.branches.in_transaction() => Diagnostics::default(),
         collected => collected?,
@@ -396,7 +406,7 @@ async fn run_parts(
             return Err(ExecError::Server(err));
         }
         let sent: Vec<_> = write.shards().take(responses.len()).collect();
-        return Err(rollback_statement(session, &sent, err).await);
+        return Err(rollback_statement(&session.client, &mut session.branches, &sent, err).await);
     }
     key_updates::check(session)?;
     if insert_id::may_be_lost(write.flags) {
@@ -429,7 +439,8 @@ async fn run_parts(
 
 /// Collects the shards' warnings; for a replicated write, those of one shard. Corrects their count in `ok`.
 async fn collect_warnings(
-    session: &mut Session,
+    worker: &Worker,
+    branches: &mut Branches,
     write: &Write,
     responses: &[ServerResponse],
     ok: &mut OkPacket,
@@ -441,10 +452,7 @@ async fn collect_warnings(
         .zip(responses)
         .filter(|(_, response)| response.warnings > 0);
     let warned = Vec::from_iter(warned.map(|(shard, _)| shard).take(counted));
-    let mut fetched = session
-        .branches
-        .run_on_each(&warned, diagnostics::fetch)
-        .await;
+    let mut fetched = branches.run_on_each(&warned, diagnostics::fetch).await;
     for (n, shard) in write.shards().enumerate() {
         if let Some(mut shard_warnings) = fetched.remove(&shard).transpose()? {
             for (_, _, text) in &mut shard_warnings.conditions {
@@ -453,7 +461,7 @@ async fn collect_warnings(
             if write.counts_by_shard() {
                 row_numbers::add_shard_to_warnings(
                     &mut shard_warnings,
-                    session.worker.catalog().shard_name(shard),
+                    worker.catalog().shard_name(shard),
                 );
             }
             out.add_write_part(shard_warnings, ok);
@@ -467,37 +475,37 @@ async fn collect_warnings(
 
 /// Rolls back the sent parts to the statement savepoint, keeping the transaction open. Other branches may
 /// still have an earlier statement's savepoint.
-async fn rollback_statement(session: &mut Session, sent: &[ShardId], err: ErrPacket) -> ExecError {
+async fn rollback_statement(
+    client: &ClientState,
+    branches: &mut Branches,
+    sent: &[ShardId],
+    err: ErrPacket,
+) -> ExecError {
     // On a shard that the statement did not reach, a savepoint may still be unsent.
-    let reached = session
-        .branches
+    let reached = branches
         .iter()
         .filter(|b| b.open && sent.contains(&b.shard));
     let reached = Vec::from_iter(reached.map(|b| b.shard));
     let mut final_timeouts = reached.clone();
-    final_timeouts.retain(|shard| session.branches.is_final_timeout(*shard, &err));
-    let autocommit = session.client.settings.autocommit;
-    let ended = session
-        .branches
-        .check_each_after_error(&reached, autocommit)
-        .await;
+    final_timeouts.retain(|shard| branches.is_final_timeout(*shard, &err));
+    let autocommit = client.settings.autocommit;
+    let ended = branches.check_each_after_error(&reached, autocommit).await;
     if let Some(shard) = ended {
         // The whole transaction was rolled back, and the error must tell the client so.
-        session.branches.rollback_all().await;
+        branches.rollback_all().await;
         if err.code == ER_LOCK_DEADLOCK || final_timeouts.contains(&shard) {
             return ExecError::Server(err);
         }
         let cause = err.message;
         return TransactionError::RolledBack { cause }.into();
     }
-    let results = session
-        .branches
+    let results = branches
         .run_on_each(&reached, async |conn| {
             conn.rollback_to(STATEMENT_SAVEPOINT).await
         })
         .await;
     match results.into_values().find_map(Result::err) {
-        Some(error) => session.branches.abort(error).await,
+        Some(error) => branches.abort(error).await,
         None => ExecError::Server(err),
     }
 }

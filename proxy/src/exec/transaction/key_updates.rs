@@ -6,8 +6,11 @@ mod barrier;
 
 use crate::exec::Run;
 use crate::exec::session_state::isolation::locks_gaps;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::key_update_watch::MoveWatch;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::TableName;
 use errors::{Cause, TransactionError};
 use peers::call::TableBits;
@@ -42,7 +45,7 @@ pub(crate) async fn begin(
         return Ok(());
     }
     let moves = &session.worker.shared.key_updates;
-    let since = match moves.status(incarnation(session), tables, &shards) {
+    let since = match moves.status(incarnation(&session.worker), tables, &shards) {
         KeyUpdateStatus::Quiet(now) => now,
         status => {
             let worker = session.worker.clone();
@@ -72,7 +75,7 @@ pub(crate) fn check(session: &Session) -> Result<(), ExecError> {
     };
     let moves = &session.worker.shared.key_updates;
     if watch.locks_gaps && session.branches.in_transaction()
-        || moves.is_quiet_since(incarnation(session), watch.tables, watch.since)
+        || moves.is_quiet_since(incarnation(&session.worker), watch.tables, watch.since)
     {
         return Ok(());
     }
@@ -83,17 +86,17 @@ pub(crate) fn check(session: &Session) -> Result<(), ExecError> {
 
 /// Stops watching. Rolls back after a key-update error, because clients take its code to mean that the whole
 /// transaction was rolled back.
-pub(crate) async fn end(session: &mut Session, done: &ExecResult) {
-    session.client.statement.move_watch = None;
+pub(crate) async fn end(client: &mut ClientState, branches: &mut Branches, done: &ExecResult) {
+    client.statement.move_watch = None;
     if let Err(ExecError::Error(error)) = done
         && let Cause::Transaction(TransactionError::RowsMoved { .. }) = error.cause()
     {
-        session.branches.rollback_all().await;
+        branches.rollback_all().await;
     }
 }
 
-fn incarnation(session: &Session) -> u64 {
-    session.worker.shared.peers.me().registered().incarnation
+fn incarnation(worker: &Worker) -> u64 {
+    worker.shared.peers.me().registered().incarnation
 }
 
 fn rows_moved_error(names: &[TableName], why: String) -> ExecError {

@@ -4,6 +4,8 @@
 use super::commit::commit_all;
 use crate::exec::backend::leased;
 use crate::exec::{Run, default_shard};
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Capability, Placement, ShardId, TableName};
 use errors::NameError;
@@ -16,9 +18,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Locks the tables. Like a server, first commits an open transaction and releases earlier table locks.
 pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>) -> ExecResult {
-    check_names(session, lock)?;
+    check_names(&session.client, lock)?;
     commit_all(session).await?;
-    unlock_all(session).await?;
+    unlock_all(&mut session.branches).await?;
     if run.plan.resharding.is_none() {
         session.branches.end_claims();
     }
@@ -28,7 +30,7 @@ pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>)
             parts.entry(shard).or_default().push(table);
         }
     }
-    let account = account_for(session, run);
+    let account = account_for(&session.client, run);
     session.branches.release_idle();
     for (shard, tables) in parts {
         let text = |range: &std::ops::Range<usize>| {
@@ -44,14 +46,14 @@ pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>)
         session.client.class.account = usual;
         match acquired {
             Ok(branch) => branch.pins.locked_tables = true,
-            Err(stop) => return unlock_all(session).await.and(Err(stop)),
+            Err(stop) => return unlock_all(&mut session.branches).await.and(Err(stop)),
         }
         let locked = leased::run_command(session, shard, async |c| {
             c.lock_tables_as_written(&list, &tail).await
         });
         if let Err(e) = locked.await {
             let stop = session.branches.abort_unless_server(e).await;
-            unlock_all(session).await?;
+            unlock_all(&mut session.branches).await?;
             return Err(stop);
         }
     }
@@ -59,14 +61,10 @@ pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>)
 }
 
 /// Reports the errors that a server finds while parsing, before it commits or unlocks anything.
-fn check_names(session: &Session, lock: &LockTables) -> Result<(), ExecError> {
+fn check_names(client: &ClientState, lock: &LockTables) -> Result<(), ExecError> {
     let mut seen = BTreeSet::new();
     for locked in &lock.tables {
-        let database = locked
-            .table
-            .database
-            .as_deref()
-            .or(session.client.database.name());
+        let database = locked.table.database.as_deref().or(client.database.name());
         if !seen.insert((database.ok_or_else(Refusal::no_database)?, &locked.alias)) {
             let table = locked.alias.clone();
             return Err(NameError::DuplicateTableName { table }.into());
@@ -77,9 +75,9 @@ fn check_names(session: &Session, lock: &LockTables) -> Result<(), ExecError> {
 
 /// Chooses the account for the locks. Only the locking connection can alter a locked table, so a user with
 /// DDL privileges takes WRITE locks with the DDL account.
-fn account_for(session: &Session, run: Run<'_>) -> AccountId {
-    let privileges = session.client.privileges(run.catalog).unwrap_or_default();
-    let usual = session.client.class.account;
+fn account_for(client: &ClientState, run: Run<'_>) -> AccountId {
+    let privileges = client.privileges(run.catalog).unwrap_or_default();
+    let usual = client.class.account;
     let writes = run.has_word(b"WRITE");
     if writes && privileges.has_ddl_privilege() && privileges.ddl_implies_row_access() {
         usual.ddl()
@@ -117,13 +115,13 @@ pub(crate) async fn unlock(session: &mut Session, run: Run<'_>) -> ExecResult {
         // As on a server, releasing table locks commits the transaction.
         commit_all(session).await?;
     }
-    unlock_all(session).await?;
+    unlock_all(&mut session.branches).await?;
     Ok(session.ok(run.more))
 }
 
 /// Releases the locks of LOCK TABLES on all shards.
-pub(crate) async fn unlock_all(session: &mut Session) -> Result<(), ExecError> {
-    let locked = session.branches.iter_mut().filter(|b| b.pins.locked_tables);
+pub(crate) async fn unlock_all(branches: &mut Branches) -> Result<(), ExecError> {
+    let locked = branches.iter_mut().filter(|b| b.pins.locked_tables);
     let unlocking = locked.map(|branch| async move {
         let unlocked = async { branch.conn()?.unlock_tables().await }.await;
         match &unlocked {
@@ -136,6 +134,6 @@ pub(crate) async fn unlock_all(session: &mut Session) -> Result<(), ExecError> {
     let failed = join_all(unlocking).await.into_iter().find_map(Result::err);
     match failed {
         None => Ok(()),
-        Some(e) => Err(session.branches.abort_unless_server(e).await),
+        Some(e) => Err(branches.abort_unless_server(e).await),
     }
 }

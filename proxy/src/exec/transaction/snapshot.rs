@@ -6,6 +6,7 @@ use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_level;
 use crate::session::branches::Branches;
 use crate::session::cancellation::cancellable;
+use crate::session::client_state::ClientState;
 use crate::session::client_state::ConsistentRead;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, Outcome, Session};
@@ -43,12 +44,12 @@ impl Unbegun {
     }
 
     /// Returns the hidden transaction around an autocommit read.
-    fn hidden(session: &Session, query: &QueryPlan, operator: &Operator) -> Self {
+    fn hidden(client: &ClientState, query: &QueryPlan, operator: &Operator) -> Self {
         // The statement that remains after its subqueries may be a broadcast join too.
         let may_broadcast = match operator {
             Operator::Broadcast(_) => true,
             Operator::Subqueries(_) => {
-                query.tables.len() > 1 && session.client.statement.replica_demand.is_none()
+                query.tables.len() > 1 && client.statement.replica_demand.is_none()
             }
             _ => false,
         };
@@ -101,7 +102,7 @@ pub(crate) async fn open_for_read(
     operator: &Operator,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let is_hidden = is_autocommit_read(session, query);
+    let is_hidden = is_autocommit_read(&session.client, &session.branches, query);
     let is_wanted = match session.client.transactions.consistent_read {
         ConsistentRead::Off => false,
         ConsistentRead::Auto => {
@@ -126,7 +127,10 @@ pub(crate) async fn open_for_read(
         return Ok(false);
     }
     let (transaction, tables) = if is_hidden {
-        (Unbegun::hidden(session, query, operator), read_tables(run))
+        (
+            Unbegun::hidden(&session.client, query, operator),
+            read_tables(run),
+        )
     } else {
         (Unbegun::of(&session.branches), TableBits::ALL)
     };
@@ -145,23 +149,20 @@ pub(crate) fn open_hidden(session: &mut Session, query: &QueryPlan, operator: &O
     session.branches.release_idle();
     session.branches.begin_cross_shard_read(&session.client);
     // A read view would not show the uncommitted rows that the session has asked for.
-    let is_needed = is_autocommit_read(session, query)
+    let is_needed = is_autocommit_read(&session.client, &session.branches, query)
         && isolation_level(session) != Isolation::ReadUncommitted;
     if is_needed {
-        Unbegun::hidden(session, query, operator).install(&mut session.branches);
+        Unbegun::hidden(&session.client, query, operator).install(&mut session.branches);
     }
     is_needed
 }
 
 /// Ends a hidden transaction. It changed nothing, and a COMMIT error could not follow the rows anyway.
-pub(crate) async fn close_hidden(session: &mut Session, outcome: Option<&Outcome>) {
+pub(crate) async fn close_hidden(branches: &mut Branches, outcome: Option<&Outcome>) {
     if outcome.is_some_and(|outcome| outcome.error.is_none()) {
-        session
-            .branches
-            .release_readers(TransactionEnd::Rollback)
-            .await;
+        branches.release_readers(TransactionEnd::Rollback).await;
     }
-    session.branches.rollback_all().await;
+    branches.rollback_all().await;
 }
 
 /// Returns true if the statement has, or would get, a hidden transaction that can create temporary tables.
@@ -169,18 +170,22 @@ pub(crate) fn allows_temporary_tables(session: &Session, query: &QueryPlan) -> b
     match session.branches.transaction.open() {
         Some(open) => open.is_hidden && open.begin.read_only.is_none(),
         None => {
-            is_autocommit_read(session, query)
+            is_autocommit_read(&session.client, &session.branches, query)
                 && isolation_level(session) != Isolation::ReadUncommitted
         }
     }
 }
 
 /// Returns true for a read that is a transaction of its own.
-pub(crate) fn is_autocommit_read(session: &Session, query: &QueryPlan) -> bool {
+pub(crate) fn is_autocommit_read(
+    client: &ClientState,
+    branches: &Branches,
+    query: &QueryPlan,
+) -> bool {
     let reads = matches!(query.access, Access::Read | Access::LockingRead);
     // Other sessions cannot commit changes to tables that this session has locked.
-    let is_locked = session.branches.locked().next().is_some();
-    reads && !is_locked && session.client.settings.autocommit && !session.branches.in_transaction()
+    let is_locked = branches.locked().next().is_some();
+    reads && !is_locked && client.settings.autocommit && !branches.in_transaction()
 }
 
 /// Returns true if the statement takes the first snapshots of a client's REPEATABLE READ transaction.
@@ -294,7 +299,7 @@ async fn attempt(
     with_snapshot.open.begin.snapshot = true;
     with_snapshot.install(&mut session.branches);
     acquire(session, &scope.shards).await?;
-    begin_branches(session).await?;
+    begin_branches(&mut session.branches).await?;
     if let Some(open) = session.branches.transaction.open_mut() {
         // Branches on other shards begin as usual.
         open.begin = transaction.open.begin;
@@ -326,11 +331,11 @@ async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecEr
 }
 
 /// Sends the planned start of every branch, in parallel.
-async fn begin_branches(session: &mut Session) -> Result<(), ExecError> {
-    for branch in session.branches.iter_mut().filter(|b| b.open) {
+async fn begin_branches(branches: &mut Branches) -> Result<(), ExecError> {
+    for branch in branches.iter_mut().filter(|b| b.open) {
         branch.conn()?.send_planned().await?;
     }
-    for branch in session.branches.iter_mut().filter(|b| b.open) {
+    for branch in branches.iter_mut().filter(|b| b.open) {
         branch.conn()?.confirm().await?;
     }
     Ok(())

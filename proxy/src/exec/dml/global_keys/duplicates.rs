@@ -365,7 +365,7 @@ impl<'a> ClaimedRows<'a> {
             .iter()
             .zip(in_transaction(session, keys, None, &selects).await?)
         {
-            for row in rows_of(session, *shard, &response)? {
+            for row in rows_of(&session.worker, *shard, &response)? {
                 new.push(keys.read_row(&row)?);
             }
         }

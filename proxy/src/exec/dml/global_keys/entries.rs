@@ -6,6 +6,7 @@
 use super::context::{KeyContext, VALUES_MAX};
 use super::requests::{first_error, in_transaction, outside_transaction, rows_of};
 use crate::exec::transaction::cross_shard_write::info_number;
+use crate::session::branches::Branches;
 use crate::session::{ExecError, Session};
 use catalog::{ShardId, Table};
 use errors::WriteError;
@@ -36,7 +37,7 @@ pub(super) async fn insert(
     entries: &[IndexEntry<'_>],
 ) -> Result<Vec<TakenEntry>, ExecError> {
     // The table of a CREATE TABLE ... SELECT is dropped unless all its rows are committed.
-    let is_safe = is_locked(session) || session.client.ddl.filling.is_some();
+    let is_safe = is_locked(&session.branches) || session.client.ddl.filling.is_some();
     if let Some(mode) = non_atomic_mode(session).filter(|_| !is_safe) {
         let table = cx.keys.table.name.to_string();
         let mode = mode.name().to_string();
@@ -58,7 +59,7 @@ pub(super) async fn insert(
     let responses = send(session, cx, index, &placed, select).await?;
     let mut taken = Vec::new();
     for ((shard, at), response) in placed.iter().zip(&responses) {
-        for mut row in rows_of(session, *shard, response)? {
+        for mut row in rows_of(&session.worker, *shard, response)? {
             let owner = OwnerHint(row.pop().flatten().unwrap_or_default());
             let equal = ordinals(row.first().and_then(Option::as_deref));
             let positions = equal.iter().filter_map(|n| at.get(*n).copied()).collect();
@@ -103,11 +104,11 @@ pub(super) async fn delete(
 
 /// Returns true if the session's deletes remove entries too.
 pub(super) fn can_delete(session: &Session) -> bool {
-    !is_locked(session) && non_atomic_mode(session).is_none()
+    !is_locked(&session.branches) && non_atomic_mode(session).is_none()
 }
 
-fn is_locked(session: &Session) -> bool {
-    session.branches.locked().next().is_some()
+fn is_locked(branches: &Branches) -> bool {
+    branches.locked().next().is_some()
 }
 
 fn non_atomic_mode(session: &Session) -> Option<TransactionMode> {
@@ -161,7 +162,7 @@ async fn send(
     statement: impl Fn(&[usize]) -> String,
 ) -> Result<Vec<ServerResponse>, ExecError> {
     let statements = Vec::from_iter(placed.iter().map(|(shard, at)| (*shard, statement(at))));
-    if is_locked(session) {
+    if is_locked(&session.branches) {
         first_error(outside_transaction(session, &statements).await?)
     } else {
         in_transaction(session, cx.keys, Some(&index.name), &statements).await

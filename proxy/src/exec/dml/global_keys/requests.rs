@@ -6,7 +6,7 @@ use crate::exec::backend::side_connections::{COMMITTED, SideConns};
 use crate::exec::read::gather::connection::adjust_for_copy;
 use crate::exec::read::gather::source::Sources;
 use crate::session::{ExecError, Session};
-use crate::worker::lock_waits;
+use crate::worker::{Worker, lock_waits};
 use catalog::{ShardId, TableName};
 use errors::number::ER_LOCK_DEADLOCK;
 use errors::{AvailabilityError, TransactionError};
@@ -123,16 +123,16 @@ pub(super) fn first_error(
 
 /// Decodes the rows of a text protocol response.
 pub(super) fn rows_of(
-    session: &Session,
+    worker: &Worker,
     shard: ShardId,
     response: &ServerResponse,
 ) -> Result<Vec<TextRow>, ExecError> {
-    Ok(response.rows().map_err(|e| malformed(session, shard, e))?.1)
+    Ok(response.rows().map_err(|e| malformed(worker, shard, e))?.1)
 }
 
 /// The error for a response that cannot be decoded.
-pub(super) fn malformed(session: &Session, shard: ShardId, why: wire::Malformed) -> ExecError {
-    let shard = session.worker.catalog().shard_name(shard).to_string();
+pub(super) fn malformed(worker: &Worker, shard: ShardId, why: wire::Malformed) -> ExecError {
+    let shard = worker.catalog().shard_name(shard).to_string();
     let what = why.to_string();
     AvailabilityError::ProtocolViolation { shard, what }.into()
 }

@@ -67,7 +67,7 @@ impl Search<'_> {
         let responses = in_transaction(session, keys, written, &statements).await?;
         let mut found = Vec::new();
         for ((shard, positions), response) in scope.iter().zip(&responses) {
-            for row in rows_of(session, *shard, response)? {
+            for row in rows_of(&session.worker, *shard, response)? {
                 let shard = *shard;
                 let values = keys.read_row(row.get(1..).unwrap_or_default())?;
                 let equal = ordinals(row.first().and_then(Option::as_deref));

@@ -173,7 +173,7 @@ async fn read_before(
     for (shard, response) in shards.iter().zip(&done.responses) {
         let (columns, rows) = response
             .raw_rows()
-            .map_err(|e| malformed(session, *shard, e))?;
+            .map_err(|e| malformed(&session.worker, *shard, e))?;
         let shape = RowShape {
             columns: &columns,
             format: run.format(),
@@ -182,7 +182,7 @@ async fn read_before(
         for row in rows {
             let mut cells = Vec::with_capacity(columns.len());
             let read = shape.each(row, |_, cell| cells.push(cell.map(<[u8]>::to_vec)));
-            read.map_err(|e| malformed(session, *shard, e))?;
+            read.map_err(|e| malformed(&session.worker, *shard, e))?;
             all.push(change.keys.read_row(&cells)?);
         }
     }

@@ -26,7 +26,7 @@ impl InputStream {
         shard: ShardId,
         run: Run<'_>,
     ) -> Result<Self, ExecError> {
-        control::savepoint(session, BEFORE_BATCHES).await?;
+        control::savepoint(&session.client, &mut session.branches, BEFORE_BATCHES).await?;
         let request = leased::request(session, run);
         let queued = leased::send(session, shard, &request, (run.plan.flags, None)).await?;
         queued.map_err(ExecError::Server)?;

@@ -23,6 +23,7 @@ use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::common_time;
 use crate::exec::transaction::{control, key_updates};
+use crate::session::branches::Branches;
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::lock_waits;
 use catalog::definition::Column;
@@ -117,7 +118,9 @@ async fn write(
     let Err(mut why) = batches.await else {
         return Ok(finish_returning(session, gather, stage, &[staging], run, response).await?);
     };
-    if stream.as_ref().is_some_and(is_pending) && is_deadlock_victim(session, &why).await {
+    if stream.as_ref().is_some_and(is_pending)
+        && is_deadlock_victim(&mut session.branches, &why).await
+    {
         // The rest of the query may wait for the session that needs this one's locks.
         session.branches.rollback_all().await;
         return Err(TransactionError::Deadlock.into());
@@ -132,13 +135,13 @@ async fn write(
     if !has_written {
         gather.close(&session.worker).await;
     } else if !matches!(why, NoResult::Failed(_)) {
-        control::rollback_to_savepoint(session, BEFORE_BATCHES).await?;
+        control::rollback_to_savepoint(&mut session.branches, BEFORE_BATCHES).await?;
     }
     Err(why)
 }
 
-async fn is_deadlock_victim(session: &mut Session, why: &NoResult) -> bool {
-    lock_waits::was_victim(session.branches.watch.take()).await
+async fn is_deadlock_victim(branches: &mut Branches, why: &NoResult) -> bool {
+    lock_waits::was_victim(branches.watch.take()).await
         || matches!(why, NoResult::Failed(ExecError::Server(err)) if err.code == ER_LOCK_DEADLOCK)
 }
 

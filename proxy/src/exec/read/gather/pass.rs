@@ -33,7 +33,7 @@ pub(super) async fn run(
     run: Run<'_>,
 ) -> Result<PassOutcome, ExecError> {
     let time = gather.time.clone();
-    let isolation = isolation_variable(s);
+    let isolation = isolation_variable(&s.worker);
     let mut fetcher = Fetcher::new(route, run, locking, time.as_deref());
     fetcher.estimates = Some(&run.plan.estimates);
     let mut budget = Budget::new(&s.worker);

@@ -30,7 +30,7 @@ pub(in crate::exec) async fn build(
             leased::request_with(
                 session,
                 run,
-                session_functions::replace(session, &text, &tokens),
+                session_functions::replace(&session.worker, &session.client, &text, &tokens),
             )
         }
     };

@@ -23,7 +23,7 @@ pub(crate) async fn of(
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<Option<Vec<RowEstimate>>, ExecError> {
-    let isolation = isolation_variable(session);
+    let isolation = isolation_variable(&session.worker);
     let was_idle = session.branches.transaction == Transaction::Idle;
     let reads = Reads {
         count: 1,

@@ -47,8 +47,8 @@ pub(super) async fn of(
             let request = SessionsRequest { visible_to };
             statements::sessions(ask_proxies(session, request, warnings).await?)
         }
-        VirtualTable::Shards => cluster::shards(session, catalog),
-        VirtualTable::Instances => cluster::instances(session, catalog),
+        VirtualTable::Shards => cluster::shards(&session.worker, catalog),
+        VirtualTable::Instances => cluster::instances(&session.worker, catalog),
         VirtualTable::Pools => {
             cluster::pools(&ask_proxies(session, CountersRequest {}, warnings).await?)
         }
@@ -68,7 +68,7 @@ pub(super) async fn of(
             cluster::partitions(catalog, &loads, &sizes)
         }
         VirtualTable::Jobs => cluster::jobs(catalog),
-        VirtualTable::TrafficRules => cluster::traffic_rules(session, catalog),
+        VirtualTable::TrafficRules => cluster::traffic_rules(&session.worker, catalog),
         VirtualTable::Settings | VirtualTable::Audit => {
             let meta = session.worker.shared.meta.clone();
             let state = session.cancellable(meta.state()).await??;

@@ -1,8 +1,8 @@
 //! Provisional commits of the `compensating` mode: a participant commits first, and is compensated if the
 //! coordinator does not commit.
 
-use crate::session::Session;
 use crate::session::branch::Branch;
+use crate::worker::Worker;
 use catalog::ShardId;
 use futures_util::future::join_all;
 use std::time::{Duration, Instant};
@@ -18,29 +18,26 @@ const UNDO_RETRY: Duration = Duration::from_millis(50);
 
 /// Compensates the provisional commits on these shards, after the coordinator has rolled back.
 pub(super) async fn undo(
-    session: &Session,
+    worker: &Worker,
     gid: Gid,
     shards: &[ShardId],
 ) -> Vec<(ShardId, BranchResponse)> {
-    let deadline = Instant::now() + session.worker.shared.transactions.decision_wait();
+    let deadline = Instant::now() + worker.shared.transactions.decision_wait();
     let undoing = shards.iter().map(|&shard| async move {
-        (
-            shard,
-            undo_with_retries(session, gid, shard, deadline).await,
-        )
+        (shard, undo_with_retries(worker, gid, shard, deadline).await)
     });
     join_all(undoing).await
 }
 
 async fn undo_with_retries(
-    session: &Session,
+    worker: &Worker,
     gid: Gid,
     shard: ShardId,
     deadline: Instant,
 ) -> BranchResponse {
     let mut retries = Backoff::fixed(UNDO_RETRY).until(deadline);
     loop {
-        let why = match undo_on(session, gid, shard).await {
+        let why = match undo_on(worker, gid, shard).await {
             Ok(UndoOutcome::Complete { .. } | UndoOutcome::NothingToUndo) => {
                 return BranchResponse::Done;
             }
@@ -53,14 +50,14 @@ async fn undo_with_retries(
             return BranchResponse::Lost(why);
         };
         // Recovery may hold locks on the rows; make it poll again.
-        session.worker.shared.recovery.expedite(gid);
+        worker.shared.recovery.expedite(gid);
         tokio::time::sleep(pause).await;
     }
 }
 
-async fn undo_on(session: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutcome, String> {
-    let catalog = session.worker.catalog();
-    let known = session.worker.shared.shards();
+async fn undo_on(worker: &Worker, gid: Gid, shard: ShardId) -> Result<UndoOutcome, String> {
+    let catalog = worker.catalog();
+    let known = worker.shared.shards();
     let handle = known.get(catalog.shard_name(shard));
     let handle = handle.ok_or("the shard is no longer in the cluster")?;
     let opened = UndoConnection::open(handle.privileged_login()).await;
@@ -70,17 +67,12 @@ async fn undo_on(session: &Session, gid: Gid, shard: ShardId) -> Result<UndoOutc
 }
 
 /// Queues the undo log of a committed transaction for purging.
-pub(super) fn release_undo_log(session: &Session, gid: Gid, branches: &mut [Branch]) {
+pub(super) fn release_undo_log(worker: &Worker, gid: Gid, branches: &mut [Branch]) {
     for branch in branches.iter_mut().filter(|b| !b.undo_tables.is_empty()) {
-        session
-            .worker
-            .shared
-            .recovery
-            .purge_queue
-            .add(CommittedBranch {
-                gid,
-                shard: branch.shard,
-                tables: std::mem::take(&mut branch.undo_tables),
-            });
+        worker.shared.recovery.purge_queue.add(CommittedBranch {
+            gid,
+            shard: branch.shard,
+            tables: std::mem::take(&mut branch.undo_tables),
+        });
     }
 }

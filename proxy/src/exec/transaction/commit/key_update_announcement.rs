@@ -1,7 +1,8 @@
 //! Announces a commit that moves rows between shards to every proxy before it starts
 //! (docs/decisions/cross-shard-writes.md).
 
-use crate::session::{ExecError, Session};
+use crate::session::ExecError;
+use crate::session::branches::Branches;
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
@@ -19,9 +20,9 @@ pub(super) struct Announcement {
 
 impl Announcement {
     /// Withdraws the announcement. No branch of the transaction may remain on any shard.
-    pub(super) fn end(self, session: &Session) {
-        session.worker.shared.key_updates.end(&self.gid);
-        let peers = session.worker.shared.peers.clone();
+    pub(super) fn end(self, worker: &Worker) {
+        worker.shared.key_updates.end(&self.gid);
+        let peers = worker.shared.peers.clone();
         let gid = self.gid;
         tokio::task::spawn_local(async move {
             peers.call_all(KeyUpdateEnded { gid }).await;
@@ -46,19 +47,20 @@ async fn write_markers(worker: &Worker, shards: &[ShardId]) -> Result<(), ShardE
 /// Announces that rows of these tables are moving. Rolls back the transaction if a proxy may have missed the
 /// announcement.
 pub(super) async fn announce(
-    session: &mut Session,
+    worker: &Worker,
+    branches: &mut Branches,
     tables: TableBits,
 ) -> Result<Announcement, ExecError> {
-    let open = session.branches.iter().filter(|b| b.open);
+    let open = branches.iter().filter(|b| b.open);
     let shards: Vec<_> = open.map(|b| b.shard).collect();
     // A transaction that commits in one phase has no global id yet.
-    let new_id = || txn::recovery_service::new_gid(&session.worker.catalog(), *shards.first()?);
-    let Some(gid) = session.branches.transaction.gid().or_else(new_id) else {
-        session.branches.rollback_all().await;
+    let new_id = || txn::recovery_service::new_gid(&worker.catalog(), *shards.first()?);
+    let Some(gid) = branches.transaction.gid().or_else(new_id) else {
+        branches.rollback_all().await;
         return Err(TransactionError::NoTransactionId.into());
     };
-    if let Err(error) = write_markers(&session.worker, &shards).await {
-        session.branches.rollback_all().await;
+    if let Err(error) = write_markers(worker, &shards).await {
+        branches.rollback_all().await;
         let cause = error.to_string();
         return Err(TransactionError::RolledBack { cause }.into());
     }
@@ -69,17 +71,10 @@ pub(super) async fn announce(
     };
     let announced = Announcement {
         gid: key_update.gid.clone(),
-        _own: session.worker.shared.key_updates.commit(key_update.clone()),
+        _own: worker.shared.key_updates.commit(key_update.clone()),
     };
     // Boxed, so that the future of an ordinary COMMIT stays small.
-    let replies = Box::pin(
-        session
-            .worker
-            .shared
-            .peers
-            .call_all_with_retries(key_update),
-    )
-    .await;
+    let replies = Box::pin(worker.shared.peers.call_all_with_retries(key_update)).await;
     let unconfirmed = replies.per_proxy.iter().find_map(|reply| {
         let silent = reply.result.as_ref().err();
         let silent = silent.filter(|silent| !silent.has_no_key_updates())?;
@@ -88,7 +83,7 @@ pub(super) async fn announce(
     let Some(why) = replies.stale.or(unconfirmed) else {
         return Ok(announced);
     };
-    session.branches.rollback_all().await;
-    announced.end(session);
+    branches.rollback_all().await;
+    announced.end(worker);
     Err(TransactionError::KeyUpdateUnacknowledged { why }.into())
 }

@@ -2,8 +2,9 @@
 //! now, so the changes on the other shards must not commit.
 
 use crate::metrics::count;
+use crate::session::ExecError;
 use crate::session::branch::Branch;
-use crate::session::{ExecError, Session};
+use crate::session::branches::Branches;
 use crate::worker::Worker;
 use crate::worker::failover_buffer::Progress;
 use errors::TransactionError;
@@ -23,11 +24,10 @@ pub(super) fn doubt(worker: &Worker, branch: &Branch) -> Option<String> {
 
 /// Rolls back a distributed transaction that is already known to have lost locks, before any participant
 /// commits provisionally. Sends no request otherwise.
-pub(super) async fn check(session: &mut Session) -> Result<(), ExecError> {
-    if session.branches.iter().filter(|b| b.open).nth(1).is_none() {
+pub(super) async fn check(worker: &Worker, branches: &mut Branches) -> Result<(), ExecError> {
+    if branches.iter().filter(|b| b.open).nth(1).is_none() {
         return Ok(());
     }
-    let worker = &session.worker;
     let loss = |branch: &mut Branch| {
         if !branch.open || branch.work() == BranchWork::Read {
             return None;
@@ -40,10 +40,10 @@ pub(super) async fn check(session: &mut Session) -> Result<(), ExecError> {
         }
         doubt(worker, branch)
     };
-    let Some(cause) = session.branches.iter_mut().find_map(loss) else {
+    let Some(cause) = branches.iter_mut().find_map(loss) else {
         return Ok(());
     };
-    count(&session.worker.shared.metrics.commits_refused);
-    session.branches.rollback_all().await;
+    count(&worker.shared.metrics.commits_refused);
+    branches.rollback_all().await;
     Err(TransactionError::RolledBack { cause }.into())
 }

@@ -4,9 +4,11 @@
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::branch::{Branch, written_tables};
+use crate::session::branches::Branches;
 use crate::session::cancellation::{StatementCanceller, cancellable_with_grace};
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::join_all;
@@ -42,7 +44,7 @@ pub(super) async fn run(session: &mut Session, branches: &mut [Branch]) -> Resul
 
 async fn commit_together(session: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
     let _gate_permit = match branches.iter().filter(|b| b.wrote).nth(1) {
-        Some(second) => Box::pin(pass_gate(session, second.shard, branches)).await,
+        Some(second) => Box::pin(pass_gate(&session.worker, second.shard, branches)).await,
         None => None,
     };
     let worker = &session.worker;
@@ -91,16 +93,15 @@ async fn commit_together(session: &mut Session, branches: &mut [Branch]) -> Resu
     if let Err(ExecError::Gone) = ended {
         return Err(ExecError::Gone);
     }
-    client_result(session, &results)
+    client_result(&session.worker, &results)
 }
 
 /// Waits for the consistent snapshots of the tables that the branches have changed.
-async fn pass_gate(session: &Session, shard: ShardId, branches: &[Branch]) -> Option<CommitPermit> {
+async fn pass_gate(worker: &Worker, shard: ShardId, branches: &[Branch]) -> Option<CommitPermit> {
     // The gate tells commits apart by their ids, and this one has none yet.
-    let gid = txn::recovery_service::new_gid(&session.worker.catalog(), shard)?;
+    let gid = txn::recovery_service::new_gid(&worker.catalog(), shard)?;
     Some(
-        session
-            .worker
+        worker
             .shared
             .commits
             .pass(gid, written_tables(branches))
@@ -109,13 +110,13 @@ async fn pass_gate(session: &Session, shard: ShardId, branches: &[Branch]) -> Op
 }
 
 /// Turns the responses of the branches into the client's result, and updates the commit metrics.
-fn client_result(session: &Session, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
+fn client_result(worker: &Worker, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
     if let [(shard, BranchResult::Unknown(cause))] = results {
-        let shard = session.worker.catalog().shard_name(*shard).to_string();
+        let shard = worker.catalog().shard_name(*shard).to_string();
         let cause = cause.clone();
         return Err(TransactionError::OutcomeUnknown { shard, cause }.into());
     }
-    let metrics = &session.worker.shared.metrics;
+    let metrics = &worker.shared.metrics;
     match evaluate(results) {
         Verdict::Committed => {
             if results.len() > 1 {
@@ -129,7 +130,7 @@ fn client_result(session: &Session, results: &[(ShardId, BranchResult)]) -> Resu
             refused,
             unknown,
         } => {
-            let catalog = session.worker.catalog();
+            let catalog = worker.catalog();
             let names = |list: &[ShardId]| list.iter().map(|s| catalog.shard_name(*s)).collect();
             let error = TransactionError::PartiallyCommitted {
                 committed: names(&committed),
@@ -145,30 +146,30 @@ fn client_result(session: &Session, results: &[(ShardId, BranchResult)]) -> Resu
 
 /// Pings every shard before several branches commit. A shard that has died since its last statement then
 /// aborts the transaction instead of breaking its atomicity. This only narrows the window.
-pub(super) async fn check_branches_live(session: &mut Session) -> Result<(), ExecError> {
-    let open = session.branches.iter_mut().filter(|b| b.open);
-    let mut branches: Vec<&mut Branch> = open.collect();
-    if branches.len() < 2 {
+pub(super) async fn check_branches_live(branches: &mut Branches) -> Result<(), ExecError> {
+    let open = branches.iter_mut().filter(|b| b.open);
+    let mut open: Vec<&mut Branch> = open.collect();
+    if open.len() < 2 {
         return Ok(());
     }
     let mut pinged = Vec::new();
-    for branch in &mut branches {
+    for branch in &mut open {
         pinged.push(match branch.idle_conn() {
             Ok(conn) => conn.send_ping().await.is_ok(),
             Err(_) => false,
         });
     }
     let mut lost = false;
-    for (branch, pinged) in branches.iter_mut().zip(pinged) {
+    for (branch, pinged) in open.iter_mut().zip(pinged) {
         lost |= match branch.conn() {
             Ok(conn) if pinged => conn.pong().await.is_err(),
             _ => true,
         };
     }
     if lost {
-        session.branches.transaction = Transaction::Aborted;
+        branches.transaction = Transaction::Aborted;
     }
-    session.branches.check_aborted().await
+    branches.check_aborted().await
 }
 
 /// Commits and confirms all branches in parallel. Each result is stored in the branch's position as it

@@ -6,6 +6,7 @@ use crate::metrics::count;
 use crate::session::branch::{Branch, written_tables};
 use crate::session::cancellation::{cancellable, cancellable_with_grace};
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::join_all;
@@ -51,7 +52,7 @@ pub(super) async fn run(
     branches: &mut [Branch],
 ) -> Result<bool, ExecError> {
     let (mut commit, step) = begin(gid.coordinator(), branches)?;
-    let mut step = refuse_unless_member(session, &mut commit, step).await;
+    let mut step = refuse_unless_member(&session.worker, &mut commit, step).await;
     let mut gate_permit = None;
     let mut ended: Option<ExecError> = None;
     let began = Instant::now();
@@ -70,7 +71,7 @@ pub(super) async fn run(
             }
             CommitStep::RollBack(list) => (list, CommitRequest::RollBack),
             CommitStep::Compensate(list) => {
-                let responses = Box::pin(compensation::undo(session, gid, &list)).await;
+                let responses = Box::pin(compensation::undo(&session.worker, gid, &list)).await;
                 step = commit.next(&responses);
                 continue;
             }
@@ -103,9 +104,9 @@ pub(super) async fn run(
         .calls
         .begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
-        compensation::release_undo_log(session, gid, branches);
+        compensation::release_undo_log(&session.worker, gid, branches);
     }
-    conclude(session, gid, verdict, ended).map(|()| is_complete)
+    conclude(&session.worker, gid, verdict, ended).map(|()| is_complete)
 }
 
 fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
@@ -118,12 +119,12 @@ fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
 
 /// Turns the first step of a two-phase commit into a rollback if consistent snapshots would not wait for it.
 async fn refuse_unless_member(
-    session: &Session,
+    worker: &Worker,
     commit: &mut Commit,
     step: CommitStep,
 ) -> CommitStep {
     if let CommitStep::Prepare(list) = &step
-        && let Err(why) = session.worker.shared.membership.join().await
+        && let Err(why) = worker.shared.membership.join().await
     {
         let refusal = |shard: &ShardId| (*shard, BranchResponse::Refused(why.to_string()));
         return commit.next(&list.iter().map(refusal).collect::<Vec<_>>());
@@ -252,7 +253,7 @@ async fn run_round(
         .map(|shard| (*shard, received.remove(shard).unwrap_or_else(lost)))
         .collect();
     if matches!(request, CommitRequest::Prepare | CommitRequest::Confirm) {
-        distrust_replaced_primaries(session, branches, &mut responses);
+        distrust_replaced_primaries(&session.worker, branches, &mut responses);
     }
     (responses, waited.err())
 }
@@ -260,14 +261,14 @@ async fn run_round(
 /// Makes the successes of primaries that may have been replaced inconclusive. Semi-sync does not hold back a
 /// ping, or the XA PREPARE of a branch that changed no row.
 fn distrust_replaced_primaries(
-    session: &Session,
+    worker: &Worker,
     branches: &[Branch],
     responses: &mut [(ShardId, BranchResponse)],
 ) {
     for (shard, response) in responses {
         if *response == BranchResponse::Done
             && let Some(branch) = branches.iter().find(|b| b.shard == *shard)
-            && let Some(why) = lock_holders::doubt(&session.worker, branch)
+            && let Some(why) = lock_holders::doubt(worker, branch)
         {
             *response = BranchResponse::Lost(why);
         }
@@ -378,12 +379,12 @@ async fn query_decision(session: &mut Session, gid: Gid) -> BranchResponse {
 
 /// Turns the verdict into the client's result, and alerts recovery to any work that remains.
 fn conclude(
-    session: &Session,
+    worker: &Worker,
     gid: Gid,
     verdict: CommitVerdict,
     ended: Option<ExecError>,
 ) -> Result<(), ExecError> {
-    let shared = &session.worker.shared;
+    let shared = &worker.shared;
     let error = match verdict {
         CommitVerdict::Committed { late } => {
             count(&shared.metrics.commits);
@@ -420,7 +421,7 @@ fn conclude(
             TransactionError::InDoubt { gid, cause }
         }
         CommitVerdict::Unknown { shard, why: cause } => {
-            let shard = session.worker.catalog().shard_name(shard).to_string();
+            let shard = worker.catalog().shard_name(shard).to_string();
             TransactionError::OutcomeUnknown { shard, cause }
         }
     };

@@ -2,7 +2,7 @@
 //! settings and the audit log.
 
 use crate::exec::system::virtual_tables::cell::{Cell, ROWS_MAX, Rows};
-use crate::session::Session;
+use crate::worker::Worker;
 use catalog::{Catalog, Placement};
 use peers::call::{Counters, POOL_STATES};
 use peers::{PeerOutcome, PeerReplies};
@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use txn::in_doubt;
 use txn::in_doubt::InDoubtList;
 
-pub(super) fn shards(session: &Session, catalog: &Catalog) -> Rows {
-    let handles = session.worker.shared.shards();
+pub(super) fn shards(worker: &Worker, catalog: &Catalog) -> Rows {
+    let handles = worker.shared.shards();
     let row = |shard: &catalog::Shard| {
         let health = handles.get(&shard.name).map(|h| &h.health);
         let detail = health.map(|h| h.detail()).unwrap_or_default();
@@ -32,8 +32,8 @@ pub(super) fn shards(session: &Session, catalog: &Catalog) -> Rows {
     catalog.shards.values().map(row).collect()
 }
 
-pub(super) fn instances(session: &Session, catalog: &Catalog) -> Rows {
-    let shared = &session.worker.shared;
+pub(super) fn instances(worker: &Worker, catalog: &Catalog) -> Rows {
+    let shared = &worker.shared;
     let mut rows = Vec::new();
     for shard in catalog.shards.values() {
         rows.extend(shard.instances().iter().map(|instance| {
@@ -162,8 +162,8 @@ pub(super) fn jobs(catalog: &Catalog) -> Rows {
     rows
 }
 
-pub(super) fn traffic_rules(session: &Session, catalog: &Catalog) -> Rows {
-    let hits = session.worker.shared.traffic.hits();
+pub(super) fn traffic_rules(worker: &Worker, catalog: &Catalog) -> Rows {
+    let hits = worker.shared.traffic.hits();
     let rules = catalog.traffic.iter().map(|(number, rule)| {
         vec![
             (*number).into(),
