@@ -44,6 +44,12 @@ pub(crate) fn table_bits(
     bits
 }
 
+/// Returns true if a foreign key changes the table's rows when their parents change.
+pub(crate) fn has_cascades(table: &Table) -> bool {
+    let keys = &table.definition.foreign_keys;
+    keys.iter().any(|key| key.changes_rows())
+}
+
 /// A participant for which the running statement's write set includes what stored code modifies.
 #[derive(Debug, Clone)]
 pub(crate) struct ResolvedWrites {

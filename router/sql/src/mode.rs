@@ -178,6 +178,15 @@ impl Flavor {
         }
     }
 
+    /// The name of the variable that makes transactions read-only.
+    pub fn read_only_variable(&self) -> &'static str {
+        if self.mariadb {
+            "tx_read_only"
+        } else {
+            "transaction_read_only"
+        }
+    }
+
     /// True if `SELECT /*+ ... */` is an optimizer hint: MySQL since 5.7.7, MariaDB since 12.0.
     pub(crate) fn has_hints(&self) -> bool {
         let since = if self.mariadb { 120_000 } else { 50_707 };

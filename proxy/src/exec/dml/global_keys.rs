@@ -21,6 +21,9 @@ use router::plan::global_keys::{KeyTuple, KeyedRow, TrackedKey};
 use search::SearchLock;
 use std::collections::HashSet;
 
+/// Savepoint around the rows and their entries inside a client's open transaction.
+const SAVEPOINT: &str = "__shardwright_keys";
+
 impl KeyContext<'_> {
     /// Returns the values of `key` that `rows` have and `others` do not. For an index, a value whose row has
     /// another sharding key counts as different, so that its entry is rewritten.

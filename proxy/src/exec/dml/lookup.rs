@@ -3,7 +3,7 @@
 //! statement. The other shards would take gap locks for the values that they do not have.
 
 use super::global_keys::update_delete;
-use crate::cached_plan::table_bits;
+use crate::cached_plan::{has_cascades, table_bits};
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::row_streams::ServerConns;
@@ -16,7 +16,7 @@ use crate::exec::transaction::cross_shard_write::{Write, WriteResult, info_numbe
 use crate::session::branches::Branches;
 use crate::session::locked_rows::LockedRow;
 use crate::session::{ExecError, Outcome, Session};
-use catalog::{KeyValue, ShardId, Table};
+use catalog::{KeyValue, ShardId};
 use router::QueryPlan;
 use router::bind::lookup::LookupRoute;
 use router::plan::global_keys::OwnerHint;
@@ -100,12 +100,6 @@ async fn run_in_transaction(
         if let [key] = &keys[..]
             && !table.definition.non_transactional
         {
-            let has_cascades = |t: &Table| {
-                t.definition
-                    .foreign_keys
-                    .iter()
-                    .any(|key| key.changes_rows())
-            };
             rows.push(LockedRow {
                 table: table.clone(),
                 select: route.select.clone(),

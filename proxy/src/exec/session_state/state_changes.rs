@@ -149,7 +149,7 @@ async fn changed_variables(
     shard: ShardId,
     state: &[u8],
 ) -> Result<Vec<String>, ExecError> {
-    let mariadb = session.worker.flavor.get().mariadb;
+    let flavor = session.worker.flavor.get();
     let conn = session.branches.held(shard)?.conn()?;
     let reported = if state.is_empty() {
         conn.unreported_changes().await?
@@ -162,9 +162,8 @@ async fn changed_variables(
         let known = session.client.settings.plain.names();
         names.extend(known.filter(|n| *n != "names").map(str::to_string));
         names.extend(COMMON_VARIABLES.map(str::to_string));
-        let transaction = if mariadb { "tx" } else { "transaction" };
-        names.push(format!("{transaction}_isolation"));
-        names.push(format!("{transaction}_read_only"));
+        names.push(flavor.isolation_variable().to_string());
+        names.push(flavor.read_only_variable().to_string());
     }
     if names.iter().any(|n| n == "character_set_connection") {
         // The collation implies the character set.

@@ -3,13 +3,12 @@
 use crate::exec::Run;
 use crate::exec::session_state::session_functions;
 use crate::session::{ExecError, Session};
-use crate::worker::Worker;
 use errors::SettingError;
 use sql::ident::quote_name;
 use sql::literal::quote_string;
 use sql::set::{Assignment, SetTarget, SetValueKind};
 use sql::splice::without_version_delimiters;
-use sql::{Lexed, Op, TokenKind};
+use sql::{Flavor, Lexed, Op, TokenKind};
 
 /// Variables that SET CHARACTER SET and SET NAMES DEFAULT change.
 const CHARACTER_SETS: [&str; 3] = [
@@ -58,14 +57,14 @@ impl ServerSet {
                 out.expressions.push(value.clone());
                 out.note_assigned(&value, &session.lex(&value)?);
             }
-            out.add(&session.worker, a, &value)?;
+            out.add(session.worker.flavor.get(), a, &value)?;
         }
         Ok(out)
     }
 
     fn add(
         &mut self,
-        worker: &Worker,
+        flavor: Flavor,
         assignment: &Assignment,
         value: &[u8],
     ) -> Result<(), ExecError> {
@@ -103,7 +102,7 @@ impl ServerSet {
                 isolation,
                 read_only,
                 ..
-            } => self.add_transaction(worker, isolation.as_deref(), *read_only),
+            } => self.add_transaction(flavor, isolation.as_deref(), *read_only),
         }
         Ok(())
     }
@@ -124,23 +123,18 @@ impl ServerSet {
     /// Adds SET SESSION TRANSACTION as the equivalent variable assignments.
     fn add_transaction(
         &mut self,
-        worker: &Worker,
+        flavor: Flavor,
         isolation: Option<&str>,
         read_only: Option<bool>,
     ) {
-        let prefix = if worker.flavor.get().mariadb {
-            "tx"
-        } else {
-            "transaction"
-        };
         if let Some(level) = isolation {
-            let name = format!("{prefix}_isolation");
+            let name = flavor.isolation_variable().to_string();
             let level = format!("'{}'", level.replace(' ', "-"));
             self.put(&format!("SESSION {name} = "), level.as_bytes());
             self.system.push(name);
         }
         if let Some(ro) = read_only {
-            let name = format!("{prefix}_read_only");
+            let name = flavor.read_only_variable().to_string();
             self.put(&format!("SESSION {name} = "), if ro { b"1" } else { b"0" });
             self.system.push(name);
         }

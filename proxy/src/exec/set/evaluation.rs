@@ -58,7 +58,8 @@ pub(super) async fn run(
             if !quiet {
                 conditions = done.warnings.into();
             }
-            if constant && quiet && !sets_insert_id(&set) {
+            let sets_insert_id = set.system.iter().any(|name| read_back::is_insert_id(name));
+            if constant && quiet && !sets_insert_id {
                 let after = session.worker.intern(after.clone());
                 session
                     .worker
@@ -89,11 +90,6 @@ fn depends_on_database(text: &[u8]) -> bool {
     let text = text.to_ascii_uppercase();
     let has = |word: &[u8]| text.windows(word.len()).any(|w| w == word);
     has(b"CHARACTER SET") || has(b"CHARSET") || has(b"_DATABASE")
-}
-
-fn sets_insert_id(set: &ServerSet) -> bool {
-    let mut names = set.system.iter();
-    names.any(|n| matches!(n.as_str(), "last_insert_id" | "identity"))
 }
 
 /// Returns the session's settings updated with the values read back, which the connection already has.

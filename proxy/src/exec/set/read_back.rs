@@ -22,6 +22,8 @@ pub(super) struct SetResult {
     /// The resulting user variables.
     pub user: Vec<VariableValue>,
     pub warnings: Diagnostics,
+    /// The value of LAST_INSERT_ID(), if the SET may have changed it.
+    insert_id: Option<u64>,
     /// The session state changes that the server reported.
     state: Vec<u8>,
 }
@@ -51,8 +53,8 @@ pub(super) async fn run(
     let work =
         async |conn: &mut ServerConn| exchange(conn, shard, set, flags.sets_last_insert_id).await;
     match leased::run_command(session, shard, work).await {
-        Ok((Ok(done), id)) => {
-            session.client.last.insert_id = id.unwrap_or(session.client.last.insert_id);
+        Ok(Ok(done)) => {
+            session.client.last.insert_id = done.insert_id.unwrap_or(session.client.last.insert_id);
             if flags.stored_code {
                 session.branches.held(shard)?.conn()?.note_possible_locks();
                 // A stored function may have set other variables too.
@@ -61,7 +63,7 @@ pub(super) async fn run(
             }
             Ok(done)
         }
-        Ok((Err(err), _)) => {
+        Ok(Err(err)) => {
             // All values are evaluated before any is refused.
             if flags.stored_code {
                 state_changes::sync_variables(session, shard, &[]).await?;
@@ -81,21 +83,19 @@ pub(super) async fn run(
     }
 }
 
-type ExchangeResult = (Result<SetResult, ErrPacket>, Option<u64>);
-
 async fn exchange(
     conn: &mut ServerConn,
     shard: ShardId,
     set: &ServerSet,
     sets_insert_id: bool,
-) -> Result<ExchangeResult, ShardError> {
+) -> Result<Result<SetResult, ErrPacket>, ShardError> {
     let result = conn.assign(&set.assignments).await?;
     if let Some(err) = result.err {
-        return Ok((Err(err), None));
+        return Ok(Err(err));
     }
     let (ok, warnings) = with_warnings(conn, result.ok).await?;
     let mut insert_id = None;
-    if sets_insert_id || set.system.iter().any(|n| is_insert_id(n)) {
+    if sets_insert_id || set.system.iter().any(|name| is_insert_id(name)) {
         insert_id = conn.last_insert_id().await?;
     }
     let system: Vec<String> = set
@@ -114,15 +114,16 @@ async fn exchange(
         system,
         user: user_variables(conn, &set.user).await?,
         warnings,
+        insert_id,
         state: ok.session_state,
     };
     // Everything that changed has been read back.
     conn.mark_state_known();
-    Ok((Ok(done), insert_id))
+    Ok(Ok(done))
 }
 
 /// Returns true for the aliases of LAST_INSERT_ID(), which is session state and not a setting.
-fn is_insert_id(name: &str) -> bool {
+pub(super) fn is_insert_id(name: &str) -> bool {
     matches!(name, "last_insert_id" | "identity")
 }
 

@@ -8,6 +8,7 @@ use crate::session::settings::SessionSettings;
 use crate::session::{ExecError, Session};
 use errors::SettingError;
 use shard::{Settings, WAIT_TIMEOUT};
+use sql::Flavor;
 use sql::set::{Assignment, SetTarget};
 use wire::caps::CLIENT_SESSION_TRACK;
 use wire::session_state::StateEntry;
@@ -69,11 +70,11 @@ pub(super) async fn report(
     if session.io.capabilities & CLIENT_SESSION_TRACK == 0 {
         return Ok(Vec::new());
     }
-    let mariadb = session.worker.flavor.get().mariadb;
+    let flavor = session.worker.flavor.get();
     let mut known = Vec::new();
     let mut others = Vec::new();
     let settings = &session.client.settings;
-    let names = list.iter().flat_map(|a| assigned(a, mariadb));
+    let names = list.iter().flat_map(|a| assigned(a, flavor));
     for name in names.filter(|n| settings.tracking.has(n.as_bytes())) {
         match value_of(settings, &name) {
             Some(value) => known.push((name, value)),
@@ -85,7 +86,7 @@ pub(super) async fn report(
         known.extend(shown_values(session, &others, run).await?);
     }
     let is_state = |a: &Assignment| match &a.target {
-        SetTarget::Session(name) => mariadb || name != "session_track_state_change",
+        SetTarget::Session(name) => flavor.mariadb || name != "session_track_state_change",
         SetTarget::Transaction {
             session: is_for_session,
             ..
@@ -104,7 +105,7 @@ pub(super) async fn report(
 }
 
 /// Returns the system variables that an assignment sets.
-fn assigned(assignment: &Assignment, mariadb: bool) -> Vec<String> {
+fn assigned(assignment: &Assignment, flavor: Flavor) -> Vec<String> {
     match &assignment.target {
         SetTarget::Names { .. } | SetTarget::CharacterSet(_) => {
             CHARACTER_SETS.map(String::from).into()
@@ -115,11 +116,9 @@ fn assigned(assignment: &Assignment, mariadb: bool) -> Vec<String> {
             isolation,
             read_only,
         } => {
-            let prefix = if mariadb { "tx" } else { "transaction" };
-            let isolation = isolation.iter().map(|_| format!("{prefix}_isolation"));
-            isolation
-                .chain(read_only.map(|_| format!("{prefix}_read_only")))
-                .collect()
+            let isolation = isolation.iter().map(|_| flavor.isolation_variable());
+            let read_only = read_only.map(|_| flavor.read_only_variable());
+            isolation.chain(read_only).map(String::from).collect()
         }
         SetTarget::UserVariable(_) | SetTarget::Transaction { .. } => Vec::new(),
     }

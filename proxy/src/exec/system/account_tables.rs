@@ -19,12 +19,11 @@ pub(crate) fn rewrite_query(
     names: &[AccountTable],
     run: Run<'_>,
 ) -> Vec<u8> {
-    let mode = client.settings.mode;
     let substitution = |name: &AccountTable| Substitution {
         tokens: name.tokens.clone(),
         name: name.table.name(),
         role: name.role,
-        rows: rows_query(worker, client, run.catalog, name.table, mode),
+        rows: rows_query(worker, client, run.catalog, name.table),
     };
     substitute_tables(names.iter().map(substitution).collect(), run)
 }
@@ -100,31 +99,21 @@ fn grant_table_rows(worker: &Worker, catalog: &Catalog, table: Accounts) -> Vec<
 }
 
 /// Builds a query that returns the rows of an account table.
-fn rows_query(
-    worker: &Worker,
-    client: &ClientState,
-    catalog: &Catalog,
-    table: Accounts,
-    mode: sql::LexMode,
-) -> String {
+fn rows_query(worker: &Worker, client: &ClientState, catalog: &Catalog, table: Accounts) -> String {
     let lists_privileges = Accounts::OF_INFORMATION_SCHEMA.contains(&table);
     let rows = if lists_privileges {
         privilege_rows(worker, client, catalog, table)
     } else {
         grant_table_rows(worker, catalog, table)
     };
-    let query = |row: Row| {
-        listing::row(Vec::from_iter(row.into_iter().map(|(n, v)| {
-            (
-                n.clone(),
-                if n.starts_with("max_") {
-                    v
-                } else {
-                    quote_string_in(&v, mode)
-                },
-            )
-        })))
+    let cell = |(name, value): (String, String)| {
+        if name.starts_with("max_") {
+            (name, value)
+        } else {
+            (name, quote_string_in(&value, client.settings.mode))
+        }
     };
+    let query = |row: Row| listing::row(row.into_iter().map(cell));
     if !rows.is_empty() {
         return Vec::from_iter(rows.into_iter().map(query)).join(" UNION ALL ");
     }

@@ -109,14 +109,14 @@ async fn columns_of(
 
 /// Returns the rows of PROCESSLIST: the sessions that the user may see.
 async fn sessions(
-    s: &mut Session,
+    session: &mut Session,
     columns: &[(String, ColumnKind)],
     run: Run<'_>,
     warnings: &mut Diagnostics,
 ) -> Result<Rows, ExecError> {
-    let visible_to = s.client.view_scope(run.catalog)?;
-    let replies = ask_proxies(s, SessionsRequest { visible_to }, warnings).await?;
-    let row = |session: &SessionView| Vec::from_iter(columns.iter().map(|c| cell(session, &c.0)));
+    let visible_to = session.client.view_scope(run.catalog)?;
+    let replies = ask_proxies(session, SessionsRequest { visible_to }, warnings).await?;
+    let row = |view: &SessionView| Vec::from_iter(columns.iter().map(|c| cell(view, &c.0)));
     let lists = replies.per_proxy.iter().flat_map(|reply| &reply.result);
     Ok(lists.flatten().map(row).collect())
 }

@@ -41,9 +41,10 @@ pub(crate) const INTERRUPTIONS: [u16; 4] = [
 ];
 
 /// Which inserted rows a server counts as duplicates (`mysql_insert` in MariaDB's `sql_insert.cc`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Duplicates {
     /// Rows that replaced or updated an existing row.
+    #[default]
     Changed,
     /// Rows skipped by IGNORE.
     Ignored,

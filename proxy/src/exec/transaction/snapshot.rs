@@ -1,7 +1,7 @@
 //! Consistent snapshots across shards: decides which reads get one, and begins their branches at a cut
 //! (docs/decisions/consistent-reads.md).
 
-use crate::cached_plan::table_bits;
+use crate::cached_plan::{has_cascades, table_bits};
 use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_level;
 use crate::session::branches::Branches;
@@ -10,7 +10,7 @@ use crate::session::client_state::ClientState;
 use crate::session::client_state::ConsistentRead;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, Outcome, Session};
-use catalog::{ShardId, Table};
+use catalog::ShardId;
 use errors::TransactionError;
 use peers::call::TableBits;
 use router::parse::statement_flags::StoredCalls;
@@ -232,12 +232,6 @@ fn read_tables(run: Run<'_>) -> TableBits {
         return TableBits::ALL;
     }
     // A commit does not report the tables that its changes have cascaded to.
-    let has_cascades = |t: &Table| {
-        t.definition
-            .foreign_keys
-            .iter()
-            .any(|key| key.changes_rows())
-    };
     table_bits(run.catalog, &run.plan.tables, has_cascades)
 }
 

@@ -1,6 +1,6 @@
 //! INSERT ... VALUES whose values of global keys are known before it runs.
 
-use super::{KeyContext, claim, duplicates};
+use super::{KeyContext, SAVEPOINT, claim, duplicates};
 use crate::exec::Run;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::{
@@ -12,9 +12,6 @@ use catalog::ShardId;
 use router::plan::dml::insert::{DuplicateHandling, GlobalInsert};
 use router::plan::global_keys::KeyedRow;
 use wire::reply::OkPacket;
-
-/// Savepoint around the rows and their entries inside a client's open transaction.
-const SAVEPOINT: &str = "__shardwright_keys";
 
 /// Writes the rows and their entries atomically. `write` sends each row to its own shard, and `step` builds
 /// the write that sends some rows to other shards. Returns all parts as they ran.

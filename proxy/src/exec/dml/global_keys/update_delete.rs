@@ -3,7 +3,7 @@
 
 use super::requests::malformed;
 use super::search::{Search, SearchLock, SearchScope};
-use super::{KeyContext, VALUES_MAX, claim, entries, release};
+use super::{KeyContext, SAVEPOINT, VALUES_MAX, claim, entries, release};
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::backend::leased;
@@ -23,8 +23,6 @@ use router::plan::global_keys::{KeyedRow, RowValues};
 use std::rc::Rc;
 use wire::cells::RowShape;
 
-/// Savepoint around the rows and their entries inside a client's open transaction.
-const SAVEPOINT: &str = "__shardwright_keys";
 /// The maximum number of rows per shard whose keys are held in memory.
 const ROWS_MAX: u64 = 2_000;
 

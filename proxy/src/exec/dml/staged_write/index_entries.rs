@@ -9,8 +9,7 @@ use router::plan::dml::staged_write::{StagedWrite, StagingTable};
 use router::plan::global_keys::{GlobalKeys, KeyedRow};
 use shard::conn::TextRow;
 
-/// Updates the entries for an UPDATE or DELETE whose rows have been written. Unless `is_whole`, some of the
-/// deleted rows may still exist, and their entries stay.
+/// Updates the entries for an UPDATE or DELETE whose rows have been written.
 pub(super) async fn apply(
     session: &mut Session,
     gather: &mut GatherConn,

@@ -84,6 +84,7 @@ impl ShardQueue {
 }
 
 /// Options of a [`Writer`].
+#[derive(Default)]
 pub(super) struct Options<'s> {
     /// Only this shard's responses are counted, because the other shards apply the same changes.
     pub counted: Option<ShardId>,
@@ -97,19 +98,6 @@ pub(super) struct Options<'s> {
     pub insert_id: Option<u64>,
     /// The statement whose parameters follow the row values, and the index of the first such parameter.
     pub tail_params: Option<(&'s BoundStatement<'s>, u16)>,
-}
-
-impl Default for Options<'_> {
-    fn default() -> Self {
-        Self {
-            counted: None,
-            is_split: false,
-            duplicates: Duplicates::Changed,
-            clock: None,
-            insert_id: None,
-            tail_params: None,
-        }
-    }
 }
 
 /// Batches rows and writes them to their shards.

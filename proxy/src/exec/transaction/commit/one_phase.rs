@@ -1,6 +1,7 @@
 //! One-phase commit for single-shard transactions and those that are not prepared: COMMIT is sent to all
 //! branches at once, except to those that only hold locks.
 
+use super::SESSION_ENDED;
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::branch::{Branch, written_tables};
@@ -80,9 +81,7 @@ async fn commit_together(session: &mut Session, branches: &mut [Branch]) -> Resu
             }
         }
     }
-    let late = || {
-        BranchResult::Unknown("the session was terminated before the shard responded".to_string())
-    };
+    let late = || BranchResult::Unknown(SESSION_ENDED.to_string());
     let mut responses = responses.into_iter();
     let results = Vec::from_iter(branches.iter().map(|branch| {
         (

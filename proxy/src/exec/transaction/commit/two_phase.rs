@@ -1,7 +1,7 @@
 //! Two-phase commit for the `xa` and `compensating` modes: drives [`txn::commit`] over the branches'
 //! connections.
 
-use super::{compensation, lock_holders};
+use super::{SESSION_ENDED, compensation, lock_holders};
 use crate::metrics::count;
 use crate::session::branch::{Branch, written_tables};
 use crate::session::cancellation::{cancellable, cancellable_with_grace};
@@ -106,7 +106,12 @@ pub(super) async fn run(
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         compensation::release_undo_log(&session.worker, gid, branches);
     }
-    conclude(&session.worker, gid, verdict, ended).map(|()| is_complete)
+    let result = conclude(&session.worker, gid, verdict);
+    match ended {
+        Some(ExecError::Gone) => Err(ExecError::Gone),
+        // The verdict stands, even if the statement was killed.
+        _ => result.map(|()| is_complete),
+    }
 }
 
 fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
@@ -223,8 +228,6 @@ async fn commit_late(session: &Session, gid: Gid, late: &[ShardId], branches: &[
     // However the wait ends, the transaction is committed and recovery completes it.
     let _ = cancellable_with_grace(worker, &session.io, &session.client.info, bounded).await;
 }
-
-const SESSION_ENDED: &str = "the session was terminated before the shard responded";
 
 /// Sends the request to each listed branch. Branches that have not responded when the session ends count as
 /// lost.
@@ -378,12 +381,7 @@ async fn query_decision(session: &mut Session, gid: Gid) -> BranchResponse {
 }
 
 /// Turns the verdict into the client's result, and alerts recovery to any work that remains.
-fn conclude(
-    worker: &Worker,
-    gid: Gid,
-    verdict: CommitVerdict,
-    ended: Option<ExecError>,
-) -> Result<(), ExecError> {
+fn conclude(worker: &Worker, gid: Gid, verdict: CommitVerdict) -> Result<(), ExecError> {
     let shared = &worker.shared;
     let error = match verdict {
         CommitVerdict::Committed { late } => {
@@ -392,11 +390,7 @@ fn conclude(
                 tracing::warn!(%gid, "a branch of a committed transaction was left to recovery");
                 shared.recovery.expedite(gid);
             }
-            // The commit succeeded, even if the statement was killed.
-            return match ended {
-                Some(ExecError::Gone) => Err(ExecError::Gone),
-                _ => Ok(()),
-            };
+            return Ok(());
         }
         CommitVerdict::RolledBack(cause) => {
             count(&shared.metrics.commits_refused);
@@ -425,8 +419,5 @@ fn conclude(
             TransactionError::OutcomeUnknown { shard, cause }
         }
     };
-    match ended {
-        Some(ExecError::Gone) => Err(ExecError::Gone),
-        _ => Err(error.into()),
-    }
+    Err(error.into())
 }
