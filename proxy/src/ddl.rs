@@ -62,7 +62,7 @@ struct DdlExecutor<'s> {
 impl<'s> DdlExecutor<'s> {
     fn of(session: &'s mut Session) -> Self {
         Self {
-            clock: cross_shard_write::common_time(session),
+            clock: cross_shard_write::common_time(&session.client),
             worker: session.worker.clone(),
             io: &session.io,
             client: &mut session.client,

@@ -74,7 +74,7 @@ fn decode_listing((columns, rows): TextResult) -> Result<ResultSet, ExecError> {
     if values.any(|value| str::from_utf8(value).is_err()) {
         return Err(ReadError::ListingNotUtf8.into());
     }
-    Ok(decode_lossy((columns, rows)))
+    Ok(decode_lossy(columns, rows))
 }
 
 /// Sends a result set that may be incomplete, with warnings that say what is missing.

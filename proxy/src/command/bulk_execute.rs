@@ -104,10 +104,15 @@ async fn on_one_shard(
         .client
         .authorize(run.catalog, &run.plan.privileges)?;
     exec::dispatch::admission::check_safe_update(&session.worker, &run.plan.changes)?;
-    exec::dispatch::admission::admit(session, run)?;
+    exec::dispatch::admission::admit(&session.worker, &mut session.client, run)?;
     let _using = run.track_catalog_use(session);
     let request = Request::Bulk(Rc::new(Bulk {
-        key: statement_key(session, &statement.text, statement.database.on_servers()),
+        key: statement_key(
+            &session.worker,
+            &session.client,
+            &statement.text,
+            statement.database.on_servers(),
+        ),
         text: statement.text.clone(),
         types,
         rows: rows.to_vec(),
@@ -174,7 +179,12 @@ async fn execute_rows(
         let (nulls, types, values) = row.into_parts();
         let bound = BoundStatement::new(statement.text.clone(), &nulls, types, &values, Vec::new());
         let mut bound = bound.map_err(malformed_execute)?;
-        bound.key = statement_key(session, &statement.text, statement.database.on_servers());
+        bound.key = statement_key(
+            &session.worker,
+            &session.client,
+            &statement.text,
+            statement.database.on_servers(),
+        );
         let run = Run::new(&statement.text, &statement.lexed, &plan, &catalog);
         let done = run_bound(session, run, &bound).await;
         let done = session.branches.finish_statement(done).await;

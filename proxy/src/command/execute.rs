@@ -41,7 +41,12 @@ async fn execute(session: &mut Session, statement: &ClientStatement, body: &[u8]
     let long = session.client.statements.long.take(statement.id)?;
     let bound = BoundStatement::new(statement.text.clone(), e.null_bitmap, types, e.values, long);
     let mut bound = bound.map_err(malformed_execute)?;
-    bound.key = statement_key(session, &statement.text, statement.database.on_servers());
+    bound.key = statement_key(
+        &session.worker,
+        &session.client,
+        &statement.text,
+        statement.database.on_servers(),
+    );
     // A cursor request may be declined, and a cursor over DELETE ... RETURNING crashes MariaDB.
     let returns = |t: &sql::Token| is_word(&statement.text, *t, b"RETURNING");
     let has_cursor = e.flags != 0 && !statement.lexed.tokens.iter().any(returns);
@@ -117,7 +122,12 @@ pub(super) fn current_plan(
     catalog: &Catalog,
 ) -> Rc<CachedPlan> {
     if statement.plan.borrow().0 != catalog.epoch {
-        let planned = PlannedText::again(session, &statement.text, &statement.lexed);
+        let planned = PlannedText::again(
+            &session.worker,
+            &session.client,
+            &statement.text,
+            &statement.lexed,
+        );
         *statement.plan.borrow_mut() = (planned.catalog.epoch, planned.plan);
     }
     statement.plan.borrow().1.clone()

@@ -35,7 +35,7 @@ pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     };
     let end = leased::relay_on(session, shard, options).await?;
     if end.err.is_some() || end.status & SERVER_STATUS_LAST_ROW_SENT != 0 {
-        close_cursor(session, &statement);
+        close_cursor(&session.client, &mut session.branches, &statement);
     }
     Ok(Outcome {
         error: end.err.map(Box::new),

@@ -36,7 +36,7 @@ pub(super) async fn run(session: &mut Session, text: &[u8]) -> ExecResult {
     if let Err(refused) = session.client.authorize(&catalog, &plan.privileges) {
         exec::session_state::temporary_tables::authorize_temporary(session, run, refused).await?;
     }
-    exec::dispatch::admission::check_stale_database(session, run)?;
+    exec::dispatch::admission::check_stale_database(&session.client, &mut session.branches, run)?;
     let prepared = prepare_metadata::describe(session, run).await?;
     let prepared = prepared.unwrap_or_else(|| local_metadata(session, &plan, &lexed));
     let id = session.client.statements.next_id();

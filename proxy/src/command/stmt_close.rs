@@ -7,7 +7,7 @@ use crate::session::{Outcome, Session};
 pub(super) fn run(session: &mut Session, body: &[u8]) -> Outcome {
     let id = wire::command::execute::statement_id(body).ok();
     if let Some(statement) = id.and_then(|id| session.client.statements.remove(id)) {
-        close_cursor(session, &statement);
+        close_cursor(&session.client, &mut session.branches, &statement);
     }
     Outcome::quiet()
 }

@@ -9,6 +9,6 @@ pub(super) fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let id = wire::command::execute::statement_id(body).map_err(malformed_execute)?;
     let statement = session.client.statements.get(id, "mysqld_stmt_reset")?;
     session.client.statements.long.forget(statement.id);
-    close_cursor(session, &statement);
+    close_cursor(&session.client, &mut session.branches, &statement);
     Ok(session.ok(0))
 }

@@ -53,7 +53,7 @@ async fn run_with_retries(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Exe
         && let Some(conflict) = session.client.ddl.conflict.take()
     {
         Box::pin(ddl_lock::wait(session, &conflict, deadline)).await?;
-        let replanned = PlannedText::again(session, run.text, run.lexed);
+        let replanned = PlannedText::again(&session.worker, &session.client, run.text, run.lexed);
         let retry = replanned.in_place_of(run);
         session
             .client

@@ -12,6 +12,7 @@ mod session_tracking;
 mod transaction_characteristics;
 
 use super::Run;
+use crate::session::branches::Branches;
 use crate::session::outcome::Conditions;
 use crate::session::setting_checks::store_settings;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
@@ -40,7 +41,9 @@ pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>
     }
     let mut conditions = Conditions::Unchanged;
     match next {
-        Some((isolation, read_only)) => next_transaction(session, isolation, read_only)?,
+        Some((isolation, read_only)) => {
+            next_transaction(&mut session.branches, isolation, read_only)?
+        }
         None if list.iter().all(|a| is_integer_assignment(a, run)) => {
             // Counters and ids: plain integers need no server to evaluate them.
             let literal = |a: &Assignment| {
@@ -108,15 +111,15 @@ fn variable_of(assignment: &Assignment) -> String {
 
 /// Records SET TRANSACTION for the next transaction.
 fn next_transaction(
-    session: &mut Session,
+    branches: &mut Branches,
     isolation: Option<String>,
     read_only: Option<bool>,
 ) -> Result<(), ExecError> {
-    if session.branches.in_transaction() {
+    if branches.in_transaction() {
         return Err(SettingError::InTransaction.into());
     }
     // Characteristics that are not named keep the values of an earlier SET TRANSACTION.
-    let next = session.branches.next.get_or_insert_default();
+    let next = branches.next.get_or_insert_default();
     next.isolation = isolation.or(next.isolation.take());
     next.read_only = read_only.or(next.read_only);
     Ok(())

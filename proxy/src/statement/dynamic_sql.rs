@@ -182,7 +182,7 @@ pub(super) async fn execute_prepared(
         flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;
     }
     let request = leased::request(session, run);
-    leased::run_request(session, shard, (request, None, flags), run).await
+    leased::run_request(session, shard, request, None, flags, run).await
 }
 
 /// Revalidates a statement prepared on a shard against the current catalog and privileges: its table may have

@@ -91,12 +91,12 @@ pub(super) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
         let text = [words, &part.text].concat();
         for shard in part.shards {
             let query = (&text[..], &part.params[..]);
-            let plan = if is_locked {
+            let (columns, rows) = if is_locked {
                 explain_under_locks(session, shard, query, run).await?
             } else {
                 explain_on_shard(session, shard, query, run).await?
             };
-            let mut plan = leased::decode_lossy(plan);
+            let mut plan = leased::decode_lossy(columns, rows);
             if out.columns.is_empty() {
                 out.columns = plan.columns;
                 out.columns.push(ResultColumn::text("shard", NAME_CHARS));

@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 pub(crate) fn origin(session: &Session, ddl: &Ddl, run: Run<'_>, is_repeatable: bool) -> JobOrigin {
     let mut settings = session.client.settings.plain.values().clone();
     // ADD COLUMN ... DEFAULT NOW() must write the same time on the remaining shards.
-    settings.extend(common_time(session).map(|time| ("timestamp".to_string(), time)));
+    settings.extend(common_time(&session.client).map(|time| ("timestamp".to_string(), time)));
     // A query may depend on user variables and temporary tables, and its sources keep changing.
     let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
     let is_stored_program = matches!(ddl, Ddl::Routine(_));

@@ -1,9 +1,10 @@
 //! A prepared statement bound to the parameters of one execution, and its statement cache key.
 
 use super::request::{Execute as ExecuteRequest, Request};
-use crate::session::Session;
+use crate::session::client_state::ClientState;
 use crate::session::long_data::{LongData, long_value};
 use crate::session::prepared_statements::ClientStatement;
+use crate::worker::Worker;
 use router::bind::args::ParamRef;
 use router::bind::insert::split::Param as InsertParam;
 use shard::prepared::ONCE;
@@ -148,16 +149,16 @@ impl<'a> BoundStatement<'a> {
         }
     }
 
-    /// Appends parameter `n` to the list for another text.
-    pub(crate) fn copy_param(&self, n: u16, list: &mut ParamList, long: &mut LongData) {
-        let Some(p) = self.params.get(usize::from(n)) else {
+    /// Appends parameter `index` to the list for another text.
+    pub(crate) fn copy_param(&self, index: u16, list: &mut ParamList, long: &mut LongData) {
+        let Some(param) = self.params.get(usize::from(index)) else {
             return;
         };
-        if let Some(bytes) = long_value(&self.long, n.into()) {
+        if let Some(bytes) = long_value(&self.long, index.into()) {
             long.push((list.len() as u16, bytes.clone()));
         }
-        let bytes = p.at.clone().and_then(|at| self.values.get(at));
-        list.push(p.kind, bytes, p.long);
+        let bytes = param.at.clone().and_then(|at| self.values.get(at));
+        list.push(param.kind, bytes, param.long);
     }
 }
 
@@ -182,14 +183,19 @@ const PREPARE_SETTINGS: [&str; 16] = [
 ];
 
 /// Returns the worker's statement cache key for a text under the session's settings.
-pub(crate) fn statement_key(session: &Session, text: &[u8], database: Option<&Rc<str>>) -> u64 {
+pub(crate) fn statement_key(
+    worker: &Worker,
+    client: &ClientState,
+    text: &[u8],
+    database: Option<&Rc<str>>,
+) -> u64 {
     let mut key = Vec::with_capacity(text.len() + 64);
     key.extend_from_slice(text);
     key.push(0xff);
     key.extend_from_slice(database.map_or("", |d| d).as_bytes());
     key.push(0xff);
     // Include the settings that the server uses at prepare time.
-    let settings = &session.client.settings.plain;
+    let settings = &client.settings.plain;
     for name in settings.names().filter(|n| PREPARE_SETTINGS.contains(n)) {
         for part in [name, settings.get(name).unwrap_or_default()] {
             key.extend_from_slice(part.as_bytes());
@@ -197,6 +203,6 @@ pub(crate) fn statement_key(session: &Session, text: &[u8], database: Option<&Rc
         }
     }
     // Extended metadata changes the column definitions that a server returns.
-    key.push(u8::from(session.client.class.extended_metadata));
-    session.worker.texts.number(&key)
+    key.push(u8::from(client.class.extended_metadata));
+    worker.texts.number(&key)
 }

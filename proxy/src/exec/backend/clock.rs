@@ -1,6 +1,6 @@
 //! The time that a statement gives to its shards.
 
-use crate::session::Session;
+use crate::session::client_state::ClientState;
 
 /// Returns the current time in the format of `SET timestamp`.
 pub(crate) fn now_text() -> Option<String> {
@@ -12,9 +12,9 @@ pub(crate) fn now_text() -> Option<String> {
 
 /// Returns one timestamp for all shards and steps of a statement, or `None` if the session has set
 /// `timestamp`, which all shards then have.
-pub(crate) fn common_time(session: &Session) -> Option<String> {
-    let clock = session.client.settings.all.get("timestamp");
+pub(crate) fn common_time(client: &ClientState) -> Option<String> {
+    let clock = client.settings.all.get("timestamp");
     let clock = clock.and_then(|t| t.parse::<f64>().ok());
-    let time = session.client.statement.time.get_or_init(now_text).clone();
+    let time = client.statement.time.get_or_init(now_text).clone();
     time.filter(|_| clock.is_none_or(|t| t <= 0.0))
 }

@@ -2,20 +2,23 @@
 //! is closed.
 
 use crate::epoch_tracker::EpochGuard;
+use crate::session::ExecError;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::prepared_statements::ClientStatement;
-use crate::session::{ExecError, Session};
 use catalog::ShardId;
 
 /// Records the cursor that an execution opened on a shard, or that it opened none (`uses` is `None`).
 pub(crate) fn note_cursor(
-    session: &mut Session,
+    client: &ClientState,
+    branches: &mut Branches,
     statement: &ClientStatement,
     key: u64,
     shard: ShardId,
     uses: Option<EpochGuard>,
 ) -> Result<(), ExecError> {
     let open = uses.is_some();
-    let branch = session.branches.get(shard).filter(|_| open);
+    let branch = branches.get(shard).filter(|_| open);
     let id = match branch {
         // The cursor takes ownership of its statement: cache eviction or another execution would close it.
         Some(branch) => branch.conn()?.prepared.take(key),
@@ -25,33 +28,33 @@ pub(crate) fn note_cursor(
     let uses = uses.filter(|_| id.is_some());
     statement.cursor_epoch.set(uses);
     if id.is_none() {
-        unpin(session, shard);
+        unpin(client, branches, shard);
     }
     Ok(())
 }
 
 /// Closes the cursor of a statement, if one is open.
-pub(crate) fn close_cursor(session: &mut Session, statement: &ClientStatement) {
+pub(crate) fn close_cursor(
+    client: &ClientState,
+    branches: &mut Branches,
+    statement: &ClientStatement,
+) {
     let Some((shard, cursor)) = statement.cursor.take() else {
         return;
     };
     statement.cursor_epoch.take();
-    if let Some(conn) = session
-        .branches
-        .get(shard)
-        .and_then(|b| b.lease.conn().ok())
-    {
+    if let Some(conn) = branches.get(shard).and_then(|b| b.lease.conn().ok()) {
         conn.queue_close(cursor);
     }
-    unpin(session, shard);
+    unpin(client, branches, shard);
 }
 
 /// Unpins the connection unless another cursor is open on it.
-fn unpin(session: &mut Session, shard: ShardId) {
-    if session.client.statements.has_cursor_on(shard) {
+fn unpin(client: &ClientState, branches: &mut Branches, shard: ShardId) {
+    if client.statements.has_cursor_on(shard) {
         return;
     }
-    if let Some(branch) = session.branches.get(shard) {
+    if let Some(branch) = branches.get(shard) {
         branch.pins.cursor = false;
     }
 }

@@ -11,11 +11,14 @@ use crate::exec::Run;
 use crate::exec::session_state::{session_functions, state_changes, user_variables};
 use crate::metrics::count;
 use crate::registry::SessionInfo;
+use crate::session::branches::Branches;
 use crate::session::cancellation::{StatementCanceller, cancellable, spawn_kill};
 use crate::session::client_io::ClientIo;
+use crate::session::client_state::ClientState;
 use crate::session::outcome::Conditions;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, diagnostics};
+use crate::worker::Worker;
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::number::ER_ERROR_DURING_COMMIT;
@@ -43,7 +46,7 @@ pub(crate) async fn run(
     run: Run<'_>,
 ) -> ExecResult {
     let request = request(session, run);
-    run_request(session, shard, (request, pin, run.plan.flags), run).await
+    run_request(session, shard, request, pin, run.plan.flags, run).await
 }
 
 /// Runs a write request in place of the statement, and copies the user variables it assigns to the session.
@@ -75,17 +78,19 @@ async fn sync_assigned(
     let in_transaction = session.branches.in_transaction();
     let names = user_variables::names_in(run);
     let synced = user_variables::sync(session, shard, &names).await;
-    after_response(session, in_transaction, synced).map(drop)
+    after_response(&mut session.branches, in_transaction, synced).map(drop)
 }
 
 /// Like [`run`], for a request that replaces the statement, with its own pin and flags.
 pub(crate) async fn run_request(
     session: &mut Session,
     shard: ShardId,
-    (request, pin, mut flags): (Request, Option<Pin>, StatementFlags),
+    request: Request,
+    pin: Option<Pin>,
+    mut flags: StatementFlags,
     run: Run<'_>,
 ) -> ExecResult {
-    check_local_file(session, run)?;
+    check_local_file(&session.worker, &session.io, run)?;
     flags.session_values = false;
     flags.diagnostics = false;
     // LOAD DATA assigns the variables in its column list.
@@ -129,7 +134,7 @@ pub(crate) async fn run_request(
             Ok(outcome)
         }
         Some((statement, key)) => {
-            close_cursor(session, statement);
+            close_cursor(&session.client, &mut session.branches, statement);
             let variables = flags.reads_user_variables || flags.stored_code;
             let pins = &mut session.acquire_to_read(shard, variables).await?.pins;
             pins.cursor = true;
@@ -142,18 +147,29 @@ pub(crate) async fn run_request(
             let (outcome, end) = exchange(session, shard, &request, flags, options).await?;
             let open = outcome.error.is_none() && end.status & SERVER_STATUS_CURSOR_EXISTS != 0;
             let uses = open.then(|| run.track_catalog_use(session));
-            note_cursor(session, statement, key, shard, uses)?;
+            note_cursor(
+                &session.client,
+                &mut session.branches,
+                statement,
+                key,
+                shard,
+                uses,
+            )?;
             Ok(outcome)
         }
     }
 }
 
 /// Refuses LOAD DATA LOCAL for a client without the `CLIENT_LOCAL_FILES` capability.
-pub(crate) fn check_local_file(session: &Session, run: Run<'_>) -> Result<(), ExecError> {
-    if !run.plan.flags.loads_local_file || session.io.capabilities & CLIENT_LOCAL_FILES != 0 {
+pub(crate) fn check_local_file(
+    worker: &Worker,
+    io: &ClientIo,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    if !run.plan.flags.loads_local_file || io.capabilities & CLIENT_LOCAL_FILES != 0 {
         return Ok(());
     }
-    Err(if session.worker.flavor.get().mariadb {
+    Err(if worker.flavor.get().mariadb {
         WriteError::LocalInfile.into()
     } else {
         WriteError::LocalData.into()
@@ -177,15 +193,20 @@ pub(crate) fn request(session: &Session, run: Run<'_>) -> Request {
         run.text,
         &run.lexed.tokens,
     );
-    request_with(session, run, text)
+    request_with(&session.worker, &session.client, run, text)
 }
 
 /// Builds a request for another text with the statement's parameters.
-pub(crate) fn request_with(session: &Session, run: Run<'_>, text: Vec<u8>) -> Request {
+pub(crate) fn request_with(
+    worker: &Worker,
+    client: &ClientState,
+    run: Run<'_>,
+    text: Vec<u8>,
+) -> Request {
     match run.bound {
         None => Request::Query(text.into()),
         Some(b) => {
-            let key = statement_key(session, &text, session.client.database.on_servers());
+            let key = statement_key(worker, client, &text, client.database.on_servers());
             b.request_with(text, key)
         }
     }
@@ -201,8 +222,8 @@ pub(crate) async fn exchange(
 ) -> Result<(Outcome, RelayEnd), ExecError> {
     // The input of a write must see the same time as the write.
     let shares_clock = flags.clock && flags.locking && !options.sink.is_client();
-    let time = shares_clock.then(|| common_time(session)).flatten();
-    if let Err(err) = send(session, shard, request, (flags, time.as_deref())).await? {
+    let time = shares_clock.then(|| common_time(&session.client)).flatten();
+    if let Err(err) = send(session, shard, request, flags, time.as_deref()).await? {
         session.check_after_error(&[shard]).await;
         return Err(ExecError::Server(err));
     }
@@ -218,7 +239,7 @@ pub(crate) async fn exchange(
     pool.leased_latency.note(end.micros as f64);
     let in_transaction = session.branches.in_transaction();
     let applied = apply_response(session, shard, &end, flags).await;
-    let applied = after_response(session, in_transaction, applied)?;
+    let applied = after_response(&mut session.branches, in_transaction, applied)?;
     let is_lost = applied.is_none();
     let mut outcome = applied.unwrap_or_else(|| end.outcome());
     outcome.insert_id = insert_id::evaluated(outcome.insert_id);
@@ -238,7 +259,7 @@ pub(crate) async fn exchange(
 /// Handles a failure after the shard has responded. The response stands, because the statement may have
 /// committed. If a transaction was lost, the next statement reports it.
 fn after_response<T>(
-    session: &mut Session,
+    branches: &mut Branches,
     in_transaction: bool,
     done: Result<T, ExecError>,
 ) -> Result<Option<T>, ExecError> {
@@ -248,7 +269,7 @@ fn after_response<T>(
     };
     tracing::warn!(cause, "shard failed after its response was relayed");
     if in_transaction {
-        session.branches.transaction = Transaction::Aborted;
+        branches.transaction = Transaction::Aborted;
     }
     Ok(None)
 }
@@ -297,7 +318,7 @@ pub(crate) async fn result_of(
 pub(crate) type TextResult = (Vec<ResultColumn>, Vec<TextRow>);
 
 /// Converts the values of a result to strings, replacing what is not UTF-8.
-pub(crate) fn decode_lossy((columns, rows): TextResult) -> ResultSet {
+pub(crate) fn decode_lossy(columns: Vec<ResultColumn>, rows: Vec<TextRow>) -> ResultSet {
     let text = |cell: Option<Vec<u8>>| Some(String::from_utf8_lossy(&cell?).into_owned());
     let row = |row: TextRow| row.into_iter().map(text).collect();
     ResultSet {
@@ -318,7 +339,8 @@ pub(crate) async fn query_rows(
         conn.note_possible_locks();
         result
     };
-    ask(session, shard, query).await.map(decode_lossy)
+    let (columns, rows) = ask(session, shard, query).await?;
+    Ok(decode_lossy(columns, rows))
 }
 
 /// Opens the transaction's branch on every shard before a cross-shard read, so that a failure on one shard
@@ -404,7 +426,8 @@ pub(crate) async fn send(
     session: &mut Session,
     shard: ShardId,
     request: &Request,
-    (flags, time): (StatementFlags, Option<&str>),
+    flags: StatementFlags,
+    time: Option<&str>,
 ) -> Result<Result<(), ErrPacket>, ExecError> {
     let worker = &session.worker;
     let client = &session.client;

@@ -4,12 +4,16 @@ use crate::cached_plan::CachedPlan;
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::metrics::count;
+use crate::session::client_io::ClientIo;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::{Diagnostics, SavedRead};
 use crate::session::outcome::{Conditions, Path};
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::Worker;
 use crate::worker::replica_cache::ReadReplica;
 use catalog::{Capability, GrantLevel, Grants, Privilege, ShardId};
 use router::{Access, QueryPlan};
+use shard::ReplySlot;
 use shard::account::AccountId;
 use shard::pipeline::{SlotEnd, SlotEvent};
 use shard::prepared::ONCE;
@@ -59,7 +63,7 @@ pub(crate) fn pipeline(
     };
     // Open the pipeline at the first statement that may ever need it, ahead of a burst of others.
     let own = || pipeline_for(class.account, session.client.database.on_servers());
-    let pipe = match shared_reader_account(session, run) {
+    let pipe = match shared_reader_account(&session.worker, &session.client, run) {
         None => own(),
         // If the pool is full, per-account pipelines must go idle to make room.
         Some((account, database)) => pipeline_for(account, Some(database)).or_else(|| {
@@ -73,7 +77,11 @@ pub(crate) fn pipeline(
 
 /// Returns the account shared by all readers of a database or table, and that database, if it suffices for
 /// the statement.
-fn shared_reader_account<'a>(session: &Session, run: Run<'a>) -> Option<(AccountId, &'a Rc<str>)> {
+fn shared_reader_account<'a>(
+    worker: &Worker,
+    client: &ClientState,
+    run: Run<'a>,
+) -> Option<(AccountId, &'a Rc<str>)> {
     let plan = run.plan;
     let candidates = plan.readers.get_or_init(|| {
         let tables = plan
@@ -97,21 +105,17 @@ fn shared_reader_account<'a>(session: &Session, run: Run<'a>) -> Option<(Account
             .into_iter()
             .chain(table);
         levels
-            .filter_map(|level| session.worker.readers.of(run.catalog, level))
+            .filter_map(|level| worker.readers.of(run.catalog, level))
             .collect()
     });
     // Whatever the analysis found, the account must not have any privilege that the user lacks.
-    let grants = session.client.privileges(run.catalog).ok()?;
+    let grants = client.privileges(run.catalog).ok()?;
     let readers = candidates
         .iter()
         .find(|r| grants.on(&r.level).has(Privilege::Select))?;
-    let account = readers.account(
-        session.client.class.account,
-        &session.worker.shared.directory.accounts,
-    )?;
+    let account = readers.account(client.class.account, &worker.shared.directory.accounts)?;
     let database = &readers.database;
-    let is_in_database =
-        !plan.reads.database || session.client.database.on_servers() == Some(database);
+    let is_in_database = !plan.reads.database || client.database.on_servers() == Some(database);
     is_in_database.then_some((account, database))
 }
 
@@ -125,8 +129,7 @@ pub(crate) async fn run(
     let Some(bound) = run.bound else {
         let done = submit(session, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
         return Ok(done.map(|end| {
-            let keeps = run.plan.flags.keeps_conditions;
-            let mut outcome = finish(session, shard, end, keeps);
+            let mut outcome = finish(&session.slot, &mut session.io, shard, end, run.plan);
             if let Conditions::Unfetched(n @ 1..) = outcome.conditions {
                 let mut d = Diagnostics::of_unfetched(n);
                 let read = || SavedRead {
@@ -163,7 +166,7 @@ async fn run_prepared(
         values: bound_statement.values,
     };
     let done = submit(session, pipe, plan, |out| execution.put(out)).await?;
-    Ok(done.map(|end| finish(session, shard, end, plan.flags.keeps_conditions)))
+    Ok(done.map(|end| finish(&session.slot, &mut session.io, shard, end, plan)))
 }
 
 /// Submits the request that `write` encodes. Returns `None` if no part of its response reached the client.
@@ -188,7 +191,7 @@ async fn submit(
         };
         match event {
             // The pipeline's account may have fewer privileges than the user's, which is authoritative.
-            SlotEvent::Done(end) if end.failed && !in_parts && is_denied(session) => {
+            SlotEvent::Done(end) if end.failed && !in_parts && is_denied(&session.slot) => {
                 session.slot.bytes.borrow_mut().clear();
                 return Ok(None);
             }
@@ -206,7 +209,7 @@ async fn submit(
             }
             SlotEvent::Part => {
                 in_parts = true;
-                take_slot_bytes(session);
+                take_slot_bytes(&session.slot, &mut session.io);
                 session.io.flush().await.map_err(|_| ExecError::Gone)?;
                 session.slot.drained();
             }
@@ -225,27 +228,32 @@ async fn submit(
 }
 
 /// Returns the error in the session's slot, if it is the only packet.
-fn first_error(session: &Session) -> Option<ErrPacket> {
-    let bytes = session.slot.bytes.borrow();
+fn first_error(slot: &ReplySlot) -> Option<ErrPacket> {
+    let bytes = slot.bytes.borrow();
     let (_, payload, _) = wire::packet::split_packet(&bytes).ok()?;
     let is_error =
         payload.first() == Some(&0xff) && bytes.len() == wire::HEADER_LEN + payload.len();
     is_error.then(|| ErrPacket::decode(payload).ok())?
 }
 
-fn is_denied(session: &Session) -> bool {
-    first_error(session).is_some_and(|err| shard::account::is_access_denied(&err))
+fn is_denied(slot: &ReplySlot) -> bool {
+    first_error(slot).is_some_and(|err| shard::account::is_access_denied(&err))
 }
 
-fn take_slot_bytes(session: &mut Session) {
-    let mut bytes = session.slot.bytes.borrow_mut();
-    session.io.put_raw(&bytes);
+fn take_slot_bytes(slot: &ReplySlot, io: &mut ClientIo) {
+    let mut bytes = slot.bytes.borrow_mut();
+    io.put_raw(&bytes);
     bytes.clear();
 }
 
-/// Passes the response in the session's slot to the client and builds the outcome. `keeps` means that the
-/// statement preserves earlier warnings.
-fn finish(session: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> Outcome {
+/// Passes the response in the session's slot to the client and builds the outcome.
+fn finish(
+    slot: &ReplySlot,
+    io: &mut ClientIo,
+    shard: ShardId,
+    end: SlotEnd,
+    plan: &CachedPlan,
+) -> Outcome {
     let mut outcome = Outcome {
         path: Path::Pipelined,
         found_rows: Some(end.rows),
@@ -254,23 +262,23 @@ fn finish(session: &mut Session, shard: ShardId, end: SlotEnd, keeps: bool) -> O
         service_us: Some(end.service_us),
         shards: smallvec![shard],
         conditions: match end.warnings {
-            0 if keeps => Conditions::Unchanged,
+            0 if plan.flags.keeps_conditions => Conditions::Unchanged,
             0 => Conditions::Cleared,
             n => Conditions::Unfetched(n),
         },
         ..Default::default()
     };
     if end.failed {
-        match first_error(session) {
+        match first_error(slot) {
             Some(err) => {
                 // The end of the statement sends it, with this sequence id.
-                session.io.seq = session.slot.bytes.take()[3];
+                io.seq = slot.bytes.take()[3];
                 outcome.error = Some(Box::new(err));
             }
             None => outcome.conditions = Conditions::Unfetched(1),
         }
     }
-    take_slot_bytes(session);
+    take_slot_bytes(slot, io);
     outcome
 }
 

@@ -81,7 +81,7 @@ pub(crate) async fn relay(
         framer.pause_at_rows();
     }
     let end = RelayEnd::default();
-    let mut r = Relay {
+    let mut relay = Relay {
         io,
         conn,
         info,
@@ -90,22 +90,22 @@ pub(crate) async fn relay(
         end,
         seq_shift,
     };
-    r.conn.flush().await.map_err(RelayError::resumable)?;
-    let is_client = r.options.sink.is_client();
+    relay.conn.flush().await.map_err(RelayError::resumable)?;
+    let is_client = relay.options.sink.is_client();
     if is_client {
-        r.pass_packets(pool).await?;
+        relay.pass_packets(pool).await?;
     } else {
-        Box::pin(r.push_rows(pool)).await?;
+        Box::pin(relay.push_rows(pool)).await?;
     }
-    let end = r.end;
+    let end = relay.end;
     if end.err.is_none()
-        && r.options.may_write
-        && !r.conn.in_transaction
-        && let Err(error) = r.conn.confirm_commit().await
+        && relay.options.may_write
+        && !relay.conn.in_transaction
+        && let Err(error) = relay.conn.confirm_commit().await
     {
         // The packet that reports success has not been flushed yet.
-        if is_client && r.options.part == Part::Whole {
-            r.io.rewind(end.before_last_packet);
+        if is_client && relay.options.part == Part::Whole {
+            relay.io.rewind(end.before_last_packet);
         }
         return Err(RelayError::resumable(error));
     }

@@ -38,9 +38,9 @@ impl Streams {
         self.all.len()
     }
 
-    /// Returns stream `n` and its shard.
-    pub(crate) fn get(&self, n: usize) -> (ShardId, &RowStream) {
-        let (shard, stream) = &self.all[n];
+    /// Returns stream `index` and its shard.
+    pub(crate) fn get(&self, index: usize) -> (ShardId, &RowStream) {
+        let (shard, stream) = &self.all[index];
         (*shard, stream)
     }
 
@@ -49,59 +49,59 @@ impl Streams {
         self.all.iter().map(|(_, s)| u32::from(s.warnings())).sum()
     }
 
-    /// Reads the column definitions of stream `n`.
+    /// Reads the column definitions of stream `index`.
     pub(crate) async fn open(
         &mut self,
-        n: usize,
+        index: usize,
         conns: &mut impl ServerConns,
     ) -> Result<(), ExecError> {
-        let (shard, stream) = &mut self.all[n];
+        let (shard, stream) = &mut self.all[index];
         stream.open(conns.server_conn(*shard)?).await?;
         match stream.end() {
-            Some(_) => self.check_end(n, conns),
+            Some(_) => self.check_end(index, conns),
             None => Ok(()),
         }
     }
 
-    /// Reads stream `n` to its end, discarding the rows.
+    /// Reads stream `index` to its end, discarding the rows.
     pub(crate) async fn drain(
         &mut self,
-        n: usize,
+        index: usize,
         conns: &mut impl ServerConns,
     ) -> Result<(), ExecError> {
-        let (shard, stream) = &mut self.all[n];
+        let (shard, stream) = &mut self.all[index];
         let conn = conns.server_conn(*shard)?;
         while stream.next(conn).await? {}
         Ok(())
     }
 
-    /// Advances stream `n` without waiting. Returns `None` if no row has arrived yet, `Some(false)` at the
+    /// Advances a stream without waiting. Returns `None` if no row has arrived yet, `Some(false)` at the
     /// end.
     pub(crate) async fn try_next_of(
         &mut self,
-        n: usize,
+        index: usize,
         conns: &mut impl ServerConns,
     ) -> Result<Option<bool>, ExecError> {
-        let (shard, stream) = &mut self.all[n];
+        let (shard, stream) = &mut self.all[index];
         let conn = conns.server_conn(*shard)?;
         match poll_fn(|cx| Poll::Ready(stream.poll_next(cx, conn))).await {
             Poll::Pending => Ok(None),
             Poll::Ready(Err(e)) => Err(e.into()),
             Poll::Ready(Ok(true)) => Ok(Some(true)),
-            Poll::Ready(Ok(false)) => self.check_end(n, conns).map(|()| Some(false)),
+            Poll::Ready(Ok(false)) => self.check_end(index, conns).map(|()| Some(false)),
         }
     }
 
-    /// Advances stream `n`; returns false at its end. An ERR packet from the shard becomes the error.
+    /// Advances stream `index`; returns false at its end. An ERR packet from the shard becomes the error.
     pub(crate) async fn next_of(
         &mut self,
-        n: usize,
+        index: usize,
         conns: &mut impl ServerConns,
     ) -> Result<bool, ExecError> {
-        let (shard, stream) = &mut self.all[n];
+        let (shard, stream) = &mut self.all[index];
         let more = stream.next(conns.server_conn(*shard)?).await?;
         if !more {
-            self.check_end(n, conns)?;
+            self.check_end(index, conns)?;
         }
         Ok(more)
     }
@@ -135,17 +135,17 @@ impl Streams {
     ) -> Poll<Result<Option<usize>, ExecError>> {
         let count = self.all.len();
         let mut waits = false;
-        for n in (self.last..count).chain(0..self.last) {
-            let (shard, stream) = &mut self.all[n];
+        for index in (self.last..count).chain(0..self.last) {
+            let (shard, stream) = &mut self.all[index];
             if stream.end().is_some() {
                 continue;
             }
             match stream.poll_next(cx, conns.server_conn(*shard)?)? {
                 Poll::Ready(true) => {
-                    self.last = n;
-                    return Poll::Ready(Ok(Some(n)));
+                    self.last = index;
+                    return Poll::Ready(Ok(Some(index)));
                 }
-                Poll::Ready(false) => self.check_end(n, conns)?,
+                Poll::Ready(false) => self.check_end(index, conns)?,
                 Poll::Pending => waits = true,
             }
         }
@@ -156,9 +156,9 @@ impl Streams {
         }
     }
 
-    /// Fails if stream `n` ended with an error or without a result set.
-    fn check_end(&self, n: usize, conns: &mut impl ServerConns) -> Result<(), ExecError> {
-        let (shard, stream) = &self.all[n];
+    /// Fails if stream `index` ended with an error or without a result set.
+    fn check_end(&self, index: usize, conns: &mut impl ServerConns) -> Result<(), ExecError> {
+        let (shard, stream) = &self.all[index];
         match stream.end() {
             Some(StreamEnd::Rows(_)) => Ok(()),
             Some(StreamEnd::Err(err)) => Err(ExecError::Server(err.clone())),

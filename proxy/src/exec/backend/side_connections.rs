@@ -2,8 +2,10 @@
 
 use super::row_streams::ServerConns;
 use crate::exec::session_state::isolation::isolation_variable;
+use crate::session::branches::Branches;
 use crate::session::cancellation::kill_abandoned;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use errors::AvailabilityError;
 use shard::{Lease, ServerConn, Settings, ShardError};
@@ -79,14 +81,9 @@ impl SideConns {
 
 /// Returns true if leasing from these shards could wait forever: if transactions hold all connections, each
 /// would wait for one more.
-pub(crate) fn may_starve(session: &Session, shards: &[ShardId]) -> bool {
-    let is_full = |shard: &ShardId| {
-        session
-            .worker
-            .pool(*shard)
-            .is_ok_and(|pool| !pool.has_room())
-    };
-    session.branches.iter().any(|b| b.open) && shards.iter().any(is_full)
+pub(crate) fn may_starve(worker: &Worker, branches: &Branches, shards: &[ShardId]) -> bool {
+    let is_full = |shard: &ShardId| worker.pool(*shard).is_ok_and(|pool| !pool.has_room());
+    branches.iter().any(|b| b.open) && shards.iter().any(is_full)
 }
 
 /// Runs a command on a pooled connection of the session's account.

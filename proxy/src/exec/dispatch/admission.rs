@@ -6,6 +6,8 @@ use super::{cutover_buffer, replica_read};
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::session_state::{inexact_account, named_locks, temporary_tables};
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::traffic::IncomingStatement;
 use crate::worker::Worker;
@@ -92,7 +94,7 @@ async fn repeat_after_ddl(
             return done;
         };
         session.cancellable(tokio::time::sleep(pause)).await?;
-        let replanned = PlannedText::again(session, run.text, run.lexed);
+        let replanned = PlannedText::again(&session.worker, &session.client, run.text, run.lexed);
         let run = replanned.in_place_of(run);
         let moving = run.plan.resharding.as_ref();
         if moving.is_some_and(|state| state.is_buffering()) {
@@ -119,8 +121,12 @@ pub(crate) fn check_safe_update(worker: &Worker, changes: &WriteSet) -> Result<(
 
 /// Refuses a statement whose tables or routines a server would resolve in a database that the session has
 /// left.
-pub(crate) fn check_stale_database(session: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
-    let database = &session.client.database;
+pub(crate) fn check_stale_database(
+    client: &ClientState,
+    branches: &mut Branches,
+    run: Run<'_>,
+) -> Result<(), ClientError> {
+    let database = &client.database;
     let has_one = database.on_servers().is_some() || database.is_virtual();
     if has_one
         || matches!(run.plan.statement, Statement::Use(..))
@@ -128,7 +134,7 @@ pub(crate) fn check_stale_database(session: &mut Session, run: Run<'_>) -> Resul
     {
         return Ok(());
     }
-    for left in &session.branches.other_databases(&session.client) {
+    for left in &branches.other_databases(client) {
         let tables = referenced_tables(run.catalog, Some(left), run.text, &run.lexed.tokens).tables;
         let is_planned = tables.iter().all(|t| run.plan.tables.contains(&t.name));
         if run.plan.flags.stored_code || !is_planned {
@@ -157,10 +163,10 @@ async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Execut
     check_safe_update(&session.worker, &run.plan.changes)?;
     // A statement prepared without a database was checked at prepare time.
     if run.bound.is_none() {
-        check_stale_database(session, run)?;
+        check_stale_database(&session.client, &mut session.branches, run)?;
     }
-    admit(session, run)?;
-    replica_read::note_statement(session, run);
+    admit(&session.worker, &mut session.client, run)?;
+    replica_read::note_statement(&mut session.client, &mut session.branches, run);
     if session.branches.is_on_replica() {
         Box::pin(replica_read::check_transaction(session, run)).await?;
     }
@@ -203,27 +209,26 @@ fn uses_no_table(run: Run<'_>) -> bool {
 
 /// Applies the traffic rules to a client statement, once, even if it runs nested statements. Statements that
 /// the proxy handles itself, such as COMMIT, are always admitted.
-pub(crate) fn admit(session: &mut Session, run: Run<'_>) -> Result<(), ClientError> {
-    let rules = session.worker.traffic.borrow();
+pub(crate) fn admit(
+    worker: &Worker,
+    client: &mut ClientState,
+    run: Run<'_>,
+) -> Result<(), ClientError> {
+    let rules = worker.traffic.borrow();
     let is_local = matches!(&run.plan.plan, Plan::Local(l) if !l.runs_on_shards());
     if rules.is_empty() || is_local {
         return Ok(());
     }
-    let running = session.client.statement.running.as_mut();
+    let running = client.statement.running.as_mut();
     let Some(running) = running.filter(|r| r.admitted.is_none()) else {
         return Ok(());
     };
-    running.admitted = Some(
-        rules.admit(&IncomingStatement {
-            digest: run.plan.digest.id,
-            user: &session.client.user.name,
-            database: session.client.database.name().unwrap_or_default(),
-            info: &session.client.info,
-            now_ms: session
-                .worker
-                .recorder
-                .now_ms(&session.worker.shared.registry),
-        })?,
-    );
+    running.admitted = Some(rules.admit(&IncomingStatement {
+        digest: run.plan.digest.id,
+        user: &client.user.name,
+        database: client.database.name().unwrap_or_default(),
+        info: &client.info,
+        now_ms: worker.recorder.now_ms(&worker.shared.registry),
+    })?);
     Ok(())
 }

@@ -9,6 +9,8 @@
 use super::planned_statement::PlannedText;
 use crate::cached_plan::CachedPlan;
 use crate::resharded_tables::{Buffering, ReshardState, ReshardedTable};
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use catalog::reshard::claims_on;
 use errors::{MetadataError, TransactionError};
@@ -32,7 +34,7 @@ pub(crate) fn may_proceed(
     plan: &CachedPlan,
 ) -> Result<bool, ExecError> {
     let statement = &plan.statement;
-    check_snapshot(session, moving, plan)?;
+    check_snapshot(&session.branches, moving, plan)?;
     let is_open = |t: &ReshardedTable| {
         // DDL waits for an ALTER TABLE through the DDL lock, or resumes it.
         let is_ddl =
@@ -42,7 +44,7 @@ pub(crate) fn may_proceed(
     // A session with a claim never waits, because the cutover waits for it.
     let needs_undo_log = session.worker.pending_undo_log(moving).is_some()
         && !moving.is_buffering()
-        && may_keep_tables(session, statement);
+        && may_keep_tables(&session.client, &session.branches, statement);
     let proceeds = moving.tables.iter().all(is_open) && !needs_undo_log;
     if proceeds {
         claim_tables(session, moving, statement);
@@ -51,17 +53,17 @@ pub(crate) fn may_proceed(
 }
 
 /// Returns true if the session may still have the statement's tables locked after it.
-fn may_keep_tables(session: &Session, statement: &Statement) -> bool {
-    session.branches.in_transaction()
-        || !session.client.settings.autocommit
+fn may_keep_tables(client: &ClientState, branches: &Branches, statement: &Statement) -> bool {
+    branches.in_transaction()
+        || !client.settings.autocommit
         || *statement == Statement::LockTables
-        || session.branches.locked().next().is_some()
+        || branches.locked().next().is_some()
 }
 
 /// Claims the tables, which blocks their cutover for the rest of the transaction or LOCK TABLES. A worker
 /// that knows of the buffering grants no claims, so a cutover that found none will not meet one later.
 fn claim_tables(session: &mut Session, moving: &ReshardState, statement: &Statement) {
-    if !may_keep_tables(session, statement) {
+    if !may_keep_tables(&session.client, &session.branches, statement) {
         return;
     }
     for job in moving.tables.iter().filter_map(|t| t.job) {
@@ -96,12 +98,12 @@ fn ignores_snapshot(plan: &CachedPlan) -> bool {
 }
 
 fn check_snapshot(
-    session: &Session,
+    branches: &Branches,
     moving: &ReshardState,
     plan: &CachedPlan,
 ) -> Result<(), ExecError> {
-    if session.branches.is_begun()
-        && session.branches.transaction_epoch < moving.cutover_epoch
+    if branches.is_begun()
+        && branches.transaction_epoch < moving.cutover_epoch
         && !ignores_snapshot(plan)
     {
         let table = moving.table();
@@ -127,12 +129,12 @@ pub(crate) async fn wait_for_cutover<'t>(
         loop {
             let catalog = updates.borrow_and_update().clone();
             worker.set_catalog(catalog);
-            let planned = PlannedText::again(session, text, lexed);
+            let planned = PlannedText::again(&session.worker, &session.client, text, lexed);
             // Another of its tables, or this one again, may be buffered by now.
             let moved = planned.plan.resharding.as_ref();
             if moved.is_none_or(|m| !m.is_buffering()) {
                 if let Some(log) = moved.and_then(|m| worker.pending_undo_log(m))
-                    && may_keep_tables(session, &planned.plan.statement)
+                    && may_keep_tables(&session.client, &session.branches, &planned.plan.statement)
                     && Instant::now() < deadline
                 {
                     let began = Instant::now();
@@ -161,7 +163,7 @@ pub(crate) async fn wait_for_cutover<'t>(
     // A transaction that starts with this statement starts at the new epoch.
     session.branches.note_epoch(replanned.catalog.epoch);
     if let Some(moving) = &replanned.plan.resharding {
-        check_snapshot(session, moving, &replanned.plan)?;
+        check_snapshot(&session.branches, moving, &replanned.plan)?;
         claim_tables(session, moving, &replanned.plan.statement);
     }
     Ok(replanned)

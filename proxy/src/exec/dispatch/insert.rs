@@ -61,15 +61,10 @@ pub(crate) async fn run(session: &mut Session, insert: &InsertPlan, run: Run<'_>
         let request = request(session, run, part.sql);
         leased::write(session, part.shard, &request, run).await?
     } else {
-        let rows = (&ids, &generated[..]);
-        let (write, done) = Box::pin(execute(
-            session,
-            (insert, &mut route),
-            rows,
-            known_keys,
-            run,
-        ))
-        .await?;
+        let writing = Box::pin(execute(
+            session, insert, &mut route, &ids, &generated, known_keys, run,
+        ));
+        let (write, done) = writing.await?;
         if insert.insert.returning {
             let returning = Returning {
                 positions: write.rows.clone(),
@@ -105,8 +100,10 @@ pub(crate) async fn run(session: &mut Session, insert: &InsertPlan, run: Run<'_>
 /// Runs the parts atomically, without responding to the client. Returns them as they ran.
 async fn execute(
     session: &mut Session,
-    (insert, route): (&InsertPlan, &mut InsertRoute),
-    (ids, generated): (&RowIds, &[u64]),
+    insert: &InsertPlan,
+    route: &mut InsertRoute,
+    ids: &RowIds,
+    generated: &[u64],
     known_keys: Option<(&GlobalInsert, Vec<RowValues>)>,
     run: Run<'_>,
 ) -> Result<(Write, WriteResult), ExecError> {
@@ -265,7 +262,12 @@ fn request(session: &Session, run: Run<'_>, sql: PartSql) -> Request {
         (PartSql::Changed { text, .. }, None) => Request::Query(text.into()),
         (PartSql::Changed { text, params }, Some(bound)) => {
             let text: Rc<[u8]> = text.into();
-            let key = statement_key(session, &text, session.client.database.on_servers());
+            let key = statement_key(
+                &session.worker,
+                &session.client,
+                &text,
+                session.client.database.on_servers(),
+            );
             bound.request_of(text, key, &params)
         }
     }

@@ -2,7 +2,8 @@
 //! database's default shard, so the error of another shard would mislead the client.
 
 use crate::exec::Run;
-use crate::session::{ExecError, ExecResult, Session, shard_error};
+use crate::session::{ExecError, ExecResult, shard_error};
+use crate::worker::Worker;
 use catalog::TableName;
 use errors::ReadError;
 use errors::number::{ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST};
@@ -10,11 +11,7 @@ use sql::ident::quote_qualified;
 use wire::reply::ErrPacket;
 
 /// Replaces a "does not exist" error with the real reason if the object exists on the default shard.
-pub(crate) async fn clarify_error(
-    session: &mut Session,
-    done: ExecResult,
-    run: Run<'_>,
-) -> ExecResult {
+pub(crate) async fn clarify_error(worker: &Worker, done: ExecResult, run: Run<'_>) -> ExecResult {
     let Some((name, kind)) = shard_error(&done).and_then(missing_object) else {
         return done;
     };
@@ -23,7 +20,7 @@ pub(crate) async fn clarify_error(
     };
     // If the default shard does not respond, keep the original error.
     let exists = async {
-        let mut lease = session.worker.own_lease(owner).await?;
+        let mut lease = worker.own_lease(owner).await?;
         let quoted = quote_qualified(&name.database, &name.table);
         Ok::<_, ExecError>(match kind {
             "function" | "procedure" => lease

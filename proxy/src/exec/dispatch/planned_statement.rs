@@ -2,7 +2,9 @@
 
 use crate::cached_plan::CachedPlan;
 use crate::exec::{Run, new_plan, plan};
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::Catalog;
 use router::parse::statement_flags::StoredCalls;
 use sql::Lexed;
@@ -39,24 +41,23 @@ impl<'t> PlannedText<'t> {
     }
 
     /// Plans a statement again, against the current catalog and the session's current settings.
-    pub(crate) fn again(session: &Session, text: &'t [u8], lexed: &Lexed) -> Self {
-        let catalog = session.client.catalog(&session.worker);
+    pub(crate) fn again(
+        worker: &Worker,
+        client: &ClientState,
+        text: &'t [u8],
+        lexed: &Lexed,
+    ) -> Self {
+        let catalog = client.catalog(worker);
         let mut lexed = lexed.clone();
         let plan = if lexed.matches_name_case(catalog.lower_case_names) {
             let settings = lexed.key.iter().rposition(|b| *b == 0xff);
             lexed.key.truncate(settings.unwrap_or(0));
-            plan(&session.worker, &session.client, &catalog, text, &mut lexed)
+            plan(worker, client, &catalog, text, &mut lexed)
         } else {
             // The statement will be refused. Bypass the cache, which may have a plan for the same text under
             // the current name case setting.
             let calls = StoredCalls::Unknown;
-            new_plan(
-                &session.worker,
-                &session.client,
-                &catalog,
-                (text, &lexed),
-                calls,
-            )
+            new_plan(worker, client, &catalog, (text, &lexed), calls)
         };
         Self {
             text,

@@ -16,19 +16,26 @@ use router::{Local, Plan, Refusal, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use wire::command::prepare::Prepared;
 
+/// Whether a text will be prepared again.
+#[derive(Clone, Copy, PartialEq)]
+enum Reuse {
+    Cached,
+    /// The text embeds current rows or depends on temporary tables, so it is not cached.
+    Once,
+}
+
 /// Returns the statement's parameter and column metadata, or `None` if the proxy runs it itself.
 pub(crate) async fn describe(
     session: &mut Session,
     run: Run<'_>,
 ) -> Result<Option<Prepared>, ExecError> {
-    describe_text(session, run, false).await
+    describe_text(session, run, Reuse::Cached).await
 }
 
-/// Describes one text. An `is_one_off` text embeds current rows and will not recur, so it is not cached.
 async fn describe_text(
     session: &mut Session,
     run: Run<'_>,
-    is_one_off: bool,
+    reuse: Reuse,
 ) -> Result<Option<Prepared>, ExecError> {
     let mut warnings = Default::default();
     if let Some(text) = super::statement::system_table_query(session, run, &mut warnings).await? {
@@ -37,7 +44,7 @@ async fn describe_text(
         session
             .client
             .authorize(other.catalog, &other.plan.privileges)?;
-        return Box::pin(describe_text(session, other, true)).await;
+        return Box::pin(describe_text(session, other, Reuse::Once)).await;
     }
     let _using = run.track_catalog_use(session);
     let text = run.text;
@@ -51,7 +58,7 @@ async fn describe_text(
     let replaced = replaced
         .then(|| session_functions::replace(&session.worker, &session.client, text, &lexed.tokens));
     let text = replaced.as_deref().unwrap_or(text);
-    match prepare_on(session, shard, text, plan, is_one_off).await {
+    match prepare_on(session, shard, text, plan, reuse).await {
         Err(ExecError::Server(err)) if err.code == ER_NO_SUCH_TABLE => {
             if let Some(table) = missed_table(&err, run)
                 && Box::pin(table_exists(session, &table, run)).await?
@@ -59,8 +66,8 @@ async fn describe_text(
                 let refusal = ReadError::CrossShardTemporary {
                     table: table.to_string(),
                 };
-                let owner = owning_shard(session).unwrap_or(shard);
-                return match Box::pin(prepare_on(session, owner, text, plan, true)).await {
+                let owner = owning_shard(&session.branches).unwrap_or(shard);
+                return match Box::pin(prepare_on(session, owner, text, plan, Reuse::Once)).await {
                     Err(ExecError::Server(err)) if err.code == ER_NO_SUCH_TABLE => {
                         Err(refusal.into())
                     }
@@ -114,7 +121,7 @@ fn metadata_shard(session: &Session, run: Run<'_>) -> Result<Option<ShardId>, Ex
         },
         Plan::Ddl(_) => Ok(None),
         // The connection that has the session's temporary tables knows the other tables too.
-        Plan::Temporary(t) => match owning_shard(session) {
+        Plan::Temporary(t) => match owning_shard(&session.branches) {
             Some(owner) => Ok(Some(owner)),
             None => Err(t.refusal.clone().into()),
         },
@@ -129,7 +136,7 @@ fn metadata_shard(session: &Session, run: Run<'_>) -> Result<Option<ShardId>, Ex
             catalog::Placement::Sharded(s) => s.shards().first().copied(),
             _ => Some(any()),
         }),
-        Plan::Query(f) => {
+        Plan::Query(query) => {
             let tokens = &run.lexed.tokens;
             let cx = RouteContext {
                 catalog,
@@ -138,9 +145,9 @@ fn metadata_shard(session: &Session, run: Run<'_>) -> Result<Option<ShardId>, Ex
                     .args(&session.worker.text_keys, run.text, tokens, &[]),
                 session: SessionFacts::default(),
             };
-            Ok(Some(match f.shard_to_prepare_on(&cx) {
-                Some(shard) if f.tables.is_empty() => {
-                    crate::exec::shard_without_tables(session, catalog, f, shard)
+            Ok(Some(match query.shard_to_prepare_on(&cx) {
+                Some(shard) if query.tables.is_empty() => {
+                    crate::exec::shard_without_tables(session, catalog, query, shard)
                 }
                 Some(shard) => shard,
                 None => any(),
@@ -175,16 +182,22 @@ async fn prepare_on(
     shard: ShardId,
     text: &[u8],
     plan: &CachedPlan,
-    is_one_off: bool,
+    reuse: Reuse,
 ) -> Result<Prepared, ExecError> {
-    let key = if is_one_off {
+    let key = if reuse == Reuse::Once {
         ONCE
     } else {
-        statement_key(session, text, session.client.database.on_servers())
+        statement_key(
+            &session.worker,
+            &session.client,
+            text,
+            session.client.database.on_servers(),
+        )
     };
     let epoch = session.worker.epoch();
     // Metadata that may depend on a session's temporary tables cannot be shared.
-    let is_shareable = !is_one_off && !session.branches.iter().any(|b| b.pins.may_have_tables());
+    let is_shareable =
+        reuse == Reuse::Cached && !session.branches.iter().any(|b| b.pins.may_have_tables());
     if let Some(p) = session
         .worker
         .texts

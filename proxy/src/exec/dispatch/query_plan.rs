@@ -44,28 +44,29 @@ pub(super) async fn run_with_fallbacks(
     let bound = run.bound;
     let done = loop {
         let run = join.as_ref().map_or(run, |join| join.in_place_of(run));
-        let f = match &run.plan.plan {
+        let query = match &run.plan.plan {
             Plan::Query(replanned) if join.is_some() => replanned,
             _ => query,
         };
         if let Some(bound) = bound
             && run.wants_cursor()
             && without_cursor.is_none()
-            && declines_cursor(session, f, run).await
+            && declines_cursor(session, query, run).await
         {
             // A cursor request is only a hint: a server may return all rows instead, and signals that it did.
             if let Some(statement) = bound.cursor_owner {
-                close_cursor(session, statement);
+                close_cursor(&session.client, &mut session.branches, statement);
             }
             without_cursor = Some(Box::new(bound.without_cursor()));
         }
         let run = run.with_bound(without_cursor.as_deref().or(bound));
         let choice = attempts.as_ref().map(|a| a.choice).unwrap_or_default();
-        let done = match bind(session, f, choice, run).await {
-            Ok(Operator::One(shard)) => run_on_shard(session, f, shard, run).await,
+        let done = match bind(session, query, choice, run).await {
+            Ok(Operator::One(shard)) => run_on_shard(session, query, shard, run).await,
             Ok(operator) => {
                 let attempts = attempts.get_or_insert_with(|| Attempts::new(run, run_query_plan));
-                let Some(done) = Box::pin(attempts.make(session, f, operator, run)).await else {
+                let Some(done) = Box::pin(attempts.make(session, query, operator, run)).await
+                else {
                     // Never wait for connections while holding idle ones.
                     session.branches.release_idle();
                     continue;

@@ -4,7 +4,9 @@ use crate::exec::Run;
 use crate::exec::session_state::isolation::isolation_level;
 use crate::metrics::count;
 use crate::registry::Kill;
+use crate::session::branches::Branches;
 use crate::session::client_io::OutputMark;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{ReadPreference, ShardId};
 use errors::{AvailabilityError, Cause, TransactionError};
@@ -79,14 +81,14 @@ pub(crate) fn preference(
 }
 
 /// Records whether an admitted statement may write, for read-your-writes.
-pub(super) fn note_statement(session: &mut Session, run: Run<'_>) {
+pub(super) fn note_statement(client: &mut ClientState, branches: &mut Branches, run: Run<'_>) {
     let flags = run.plan.flags;
-    session.branches.has_written |= flags.changes_rows
+    branches.has_written |= flags.changes_rows
         || flags.loads
         || flags.stored_code
         || flags.analyzes_dml
         || matches!(run.plan.plan, Plan::Ddl(_));
-    session.client.statement.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
+    client.statement.needs_primary |= matches!(run.plan.statement, Statement::Set(_));
 }
 
 /// A query that may use replicas, with the state of the client's output before it.

@@ -49,7 +49,7 @@ async fn with_stored_objects(session: &mut Session, run: Run<'_>) -> ExecResult 
     let replanned = stored_functions::plan(session, run).await?;
     let plan = replanned.as_deref().unwrap_or(run.plan);
     let done = dispatch_plan(session, Run { plan, ..run }).await;
-    missing_object::clarify_error(session, done, run).await
+    missing_object::clarify_error(&session.worker, done, run).await
 }
 
 async fn dispatch_plan(session: &mut Session, run: Run<'_>) -> ExecResult {

@@ -6,6 +6,7 @@
 use crate::cached_plan::CachedPlan;
 use crate::exec::{Run, new_plan};
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use catalog::{Capability, Catalog, TableName};
 use errors::ErrorClass;
 use router::analyze::stored_function::{StoredFunction, called};
@@ -39,7 +40,7 @@ pub(crate) async fn plan(
     let Some(names) = names.filter(|names| !names.is_empty()) else {
         return Ok(None);
     };
-    let looking_up = classify_calls(session, run.catalog, names);
+    let looking_up = classify_calls(&session.worker, run.catalog, names);
     let calls = session.cancellable(looking_up).await??;
     let replan = || {
         new_plan(
@@ -55,7 +56,7 @@ pub(crate) async fn plan(
 
 /// Classifies these functions together with the routines that they call.
 async fn classify_calls(
-    session: &Session,
+    worker: &Worker,
     catalog: &Catalog,
     functions: Vec<TableName>,
 ) -> Result<StoredCalls, ExecError> {
@@ -66,7 +67,7 @@ async fn classify_calls(
         if !seen.insert((kind, name.clone())) {
             continue;
         }
-        let function = load_routine(session, catalog, kind, &name).await?;
+        let function = load_routine(worker, catalog, kind, &name).await?;
         let Some(function) = function.filter(|_| seen.len() <= CALLED_MAX) else {
             return Ok(StoredCalls::Unknown);
         };
@@ -80,7 +81,7 @@ async fn classify_calls(
 /// Loads a routine. Returns `None` unless all shards define it identically and it depends only on its
 /// arguments.
 async fn load_routine(
-    session: &Session,
+    worker: &Worker,
     catalog: &Catalog,
     kind: &str,
     name: &TableName,
@@ -88,7 +89,7 @@ async fn load_routine(
     let quoted = quote_qualified(&name.database, &name.table);
     let mut first = None;
     for shard in catalog.shards_with(Capability::StoredObjects) {
-        let mut lease = session.worker.own_lease(shard).await?;
+        let mut lease = worker.own_lease(shard).await?;
         let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);
         };
@@ -96,7 +97,7 @@ async fn load_routine(
             return Ok(None);
         }
     }
-    let flavor = session.worker.flavor.get();
+    let flavor = worker.flavor.get();
     Ok(first
         .and_then(|(create, mode)| StoredFunction::read(&create, &mode, &name.database, flavor)))
 }

@@ -9,6 +9,7 @@ use crate::exec::backend::leased;
 use crate::exec::read::gather::source::run_steps;
 use crate::exec::{Run, new_plan};
 use crate::session::branch::Branch;
+use crate::session::branches::Branches;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ReadError;
@@ -41,7 +42,8 @@ impl TemporaryJoin {
             return Ok(None);
         }
         // A gather with named locks takes the session's connection away.
-        let Some(owner) = owning_shard(session).filter(|_| !run.plan.flags.named_locks) else {
+        let Some(owner) = owning_shard(&session.branches).filter(|_| !run.plan.flags.named_locks)
+        else {
             let table = name.to_string();
             return Err(ReadError::CrossShardTemporary { table }.into());
         };
@@ -99,8 +101,8 @@ pub(super) fn missed_table(err: &ErrPacket, run: Run<'_>) -> Option<TableName> {
 }
 
 /// Returns the shard on which the session has, or may have, temporary tables.
-pub(crate) fn owning_shard(session: &Session) -> Option<ShardId> {
-    let find = |has: fn(&Branch) -> bool| session.branches.iter().find(|b| has(b));
+pub(crate) fn owning_shard(branches: &Branches) -> Option<ShardId> {
+    let find = |has: fn(&Branch) -> bool| branches.iter().find(|b| has(b));
     let known = find(|b| b.pins.temporary_tables);
     let found = known.or_else(|| find(|b| b.pins.stored_code));
     found.map(|b| b.shard)
@@ -112,7 +114,8 @@ pub(super) async fn table_exists(
     name: &TableName,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let Some(owner) = owning_shard(session).filter(|_| !run.catalog.tables.contains_key(name))
+    let Some(owner) =
+        owning_shard(&session.branches).filter(|_| !run.catalog.tables.contains_key(name))
     else {
         return Ok(false);
     };

@@ -201,7 +201,11 @@ async fn find_shard(
         .entry
         .as_ref()
         .map(|(shard, _)| std::slice::from_ref(shard));
-    if may_starve(session, entry_shard.unwrap_or(&route.shards)) {
+    if may_starve(
+        &session.worker,
+        &session.branches,
+        entry_shard.unwrap_or(&route.shards),
+    ) {
         return Ok(None);
     }
     let counted = async {

@@ -45,7 +45,7 @@ const SAVEPOINT: &str = "__shardwright_stage";
 impl Execute for StageRoute {
     /// Runs a staged write and sends its response.
     async fn execute(&self, session: &mut Session, run: Run<'_>, _: Tree<'_>) -> Attempt {
-        leased::check_local_file(session, run)?;
+        leased::check_local_file(&session.worker, &session.io, run)?;
         let mut response = run_atomically(session, SAVEPOINT, async |session| {
             run_once(session, self, run).await
         })
@@ -73,7 +73,7 @@ async fn respond(
 ) -> Attempt {
     if let Some((mut gather, request)) = response.returning {
         session.client.info.set_written(true);
-        let result = run_request(session, &mut gather, (&request, response.ok.warnings), run).await;
+        let result = run_request(session, &mut gather, &request, response.ok.warnings, run).await;
         session.client.info.set_written(false);
         let mut outcome = result.map_err(error_after_apply)?;
         if response.ok.warnings > 0 {

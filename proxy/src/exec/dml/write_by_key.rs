@@ -196,7 +196,12 @@ fn batch_write(
         // Only cached statements are prepared in parallel.
         let key = match positions.len() {
             1 => ONCE,
-            _ => statement_key(session, &sql.text, session.client.database.on_servers()),
+            _ => statement_key(
+                &session.worker,
+                &session.client,
+                &sql.text,
+                session.client.database.on_servers(),
+            ),
         };
         let params = Vec::from_iter(sql.params.into_iter().map(Param::Client));
         bound.request_of(sql.text.into(), key, &params)

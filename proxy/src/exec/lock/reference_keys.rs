@@ -122,7 +122,7 @@ async fn used_rows(
 }
 
 fn time_of(session: &Session, run: Run<'_>) -> Option<String> {
-    cross_shard_write::common_time(session).filter(|_| run.plan.flags.clock)
+    cross_shard_write::common_time(&session.client).filter(|_| run.plan.flags.clock)
 }
 
 /// Runs one of the route's key queries on its shards and collects the keys.

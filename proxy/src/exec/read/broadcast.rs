@@ -11,6 +11,7 @@ use super::gather::source::{Sources, run_steps};
 use super::gather::table_sink::TableSink;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
+use crate::session::branches::Branches;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
@@ -42,7 +43,7 @@ impl Execute for BroadcastRoute {
         };
         let attempt = attempt.await;
         if !matches!(attempt, Err(NoResult::Failed(ExecError::Gone))) {
-            drop_tables(session, &created).await;
+            drop_tables(&mut session.branches, &created).await;
         }
         session.branches.discard_broadcast();
         if !matches!(attempt, Err(NoResult::Failed(_))) {
@@ -127,8 +128,8 @@ async fn copy_tables(
 }
 
 /// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.
-async fn drop_tables(session: &mut Session, created: &[(ShardId, String)]) {
-    let pinned = session.branches.iter_mut().filter(|b| b.pins.broadcast);
+async fn drop_tables(branches: &mut Branches, created: &[(ShardId, String)]) {
+    let pinned = branches.iter_mut().filter(|b| b.pins.broadcast);
     let dropping = pinned.map(|branch| async move {
         let own = created.iter().filter(|(shard, _)| *shard == branch.shard);
         let names = Vec::from_iter(own.map(|(_, name)| name.clone()));

@@ -10,6 +10,7 @@ use super::gather::pushdown_error::is_expression_error;
 use super::internal_query;
 use crate::exec::Run;
 use crate::exec::operator::{Execute, NoResult, RunQuery, Tree};
+use crate::session::client_state::ClientState;
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
@@ -202,7 +203,7 @@ impl<'r> Inputs<'r> {
         let execute =
             async |session: &mut Session, f: &_, run: Run<'_>| run_query(session, f, run).await;
         let input = async |session: &mut Session, run: Run<'_>| {
-            let done = internal_query::run(session, (&sql.text, &sql.params), run, execute).await;
+            let done = internal_query::run(session, &sql.text, &sql.params, run, execute).await;
             let outcome = done.ok_or(NoResult::Unsupported("an input cannot be planned"))?;
             outcome.and_then(Outcome::into_result).map_err(input_error)
         };
@@ -233,7 +234,7 @@ impl<'r> Inputs<'r> {
         let bytes_max = BYTES_MAX.min(session.worker.shared.pool.gather_bytes_max.size());
         let profiled = session.client.statement.profile.enter(role, sql);
         let sink = Collector::<C>::new(
-            session,
+            &session.client,
             self.run.format(),
             bytes_max.saturating_sub(self.bytes),
         );
@@ -272,13 +273,13 @@ pub(in crate::exec) fn input_error(error: ExecError) -> NoResult {
 
 /// Returns values of an input as lookup keys.
 pub(crate) fn key_set(
-    session: &Session,
+    client: &ClientState,
     kind: JoinKeyType,
     values: Vec<Vec<u8>>,
 ) -> Result<KeySet, NoResult> {
     let kind = match kind {
         // The values are in the character set that the client asked for.
-        JoinKeyType::Text if !session.client.settings.sends_utf8() => JoinKeyType::Ascii,
+        JoinKeyType::Text if !client.settings.sends_utf8() => JoinKeyType::Ascii,
         kind => kind,
     };
     KeySet::new(kind, values).ok_or(INEXACT_VALUE)

@@ -4,6 +4,8 @@ use crate::cached_plan::{CachedPlan, InputPlan};
 use crate::exec::backend::bound_statement::BoundStatement;
 use crate::exec::{Run, complete_key, new_plan, plan};
 use crate::session::Session;
+use crate::session::client_state::ClientState;
+use crate::worker::Worker;
 use router::parse::statement_flags::StoredCalls;
 use router::{Plan, QueryPlan};
 use sql::Lexed;
@@ -22,24 +24,26 @@ const ROOM_BYTES: usize = 32 * KEY_BYTES_MAX;
 /// client's statement, which has been admitted, and is planned against the same catalog.
 pub(crate) async fn run<T>(
     session: &mut Session,
-    sql: (&[u8], &[u16]),
+    text: &[u8],
+    params: &[u16],
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
-    run_in_format(session, sql, run.format(), run, execute).await
+    run_in_format(session, text, params, run.format(), run, execute).await
 }
 
 /// Like [`run`], but can get binary rows for a statement that is not prepared.
 pub(crate) async fn run_in_format<T>(
     session: &mut Session,
-    (text, params): (&[u8], &[u16]),
+    text: &[u8],
+    params: &[u16],
     format: RowFormat,
     run: Run<'_>,
     execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
 ) -> Option<T> {
     let mut lexed = session.lex(text).ok()?;
-    let plan = input_plan(session, text, &mut lexed, run);
-    let Plan::Query(f) = &plan.plan else {
+    let plan = input_plan(&session.worker, &session.client, text, &mut lexed, run);
+    let Plan::Query(query) = &plan.plan else {
         return None;
     };
     let mut list = ParamList::default();
@@ -60,19 +64,20 @@ pub(crate) async fn run_in_format<T>(
         plan: &plan,
         ..run
     };
-    Some(execute(session, f, inner).await)
+    Some(execute(session, query, inner).await)
 }
 
 /// Returns the plan that `parent` has for a query, making it on first use. Plans for which the parent has no
 /// room go to the plan cache, where they can be evicted.
 fn input_plan(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     text: &[u8],
     lexed: &mut Lexed,
     parent: Run<'_>,
 ) -> Rc<CachedPlan> {
     let digest_bytes = lexed.key.len();
-    complete_key(&session.client, lexed);
+    complete_key(client, lexed);
     let mut inputs = parent.plan.inputs.borrow_mut();
     let mut same_key = inputs.iter().filter(|input| *input.key == *lexed.key);
     let fits = |input: &&InputPlan| {
@@ -85,28 +90,16 @@ fn input_plan(
     if let Some(input) = same_key.find(fits) {
         return input.plan.clone();
     }
-    let budget = session.worker.input_plan_bytes.clone();
+    let budget = worker.input_plan_bytes.clone();
     if inputs.len() == INPUT_PLANS_MAX
         || digest_bytes > KEY_BYTES_MAX
         || budget.available_permits() < ROOM_BYTES
     {
         lexed.key.truncate(digest_bytes);
-        return plan(
-            &session.worker,
-            &session.client,
-            parent.catalog,
-            text,
-            lexed,
-        );
+        return plan(worker, client, parent.catalog, text, lexed);
     }
     let calls = StoredCalls::Unknown;
-    let plan = new_plan(
-        &session.worker,
-        &session.client,
-        parent.catalog,
-        (text, lexed),
-        calls,
-    );
+    let plan = new_plan(worker, client, parent.catalog, (text, lexed), calls);
     let bytes = plan.bytes(lexed.tokens.len()) + lexed.key.len();
     if plan.is_cacheable
         && let Ok(permit) = budget.try_acquire_many_owned(bytes as u32)

@@ -30,9 +30,11 @@ use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::key_updates;
 use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::Worker;
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::ReadError;
@@ -70,7 +72,7 @@ impl Execute for MergeRoute {
             // Strings that are sorted by a prefix only are not merged.
             return Err(NEEDS_SERVER);
         }
-        if self.fold.is_some() && !can_fold(session, self) {
+        if self.fold.is_some() && !can_fold(&session.client, self) {
             return Err(NEEDS_SERVER);
         }
         if let Some(variant) = self.regrouped {
@@ -96,11 +98,11 @@ impl Execute for MergeRoute {
 }
 
 /// False if the session's settings format numbers, strings or warnings differently from the proxy.
-fn can_fold(session: &Session, route: &MergeRoute) -> bool {
-    let settings = &session.client.settings.all;
+fn can_fold(client: &ClientState, route: &MergeRoute) -> bool {
+    let settings = &client.settings.all;
     if route.has_concat() {
         let of_warnings = ["lc_messages", "max_error_count"];
-        return session.client.settings.sends_utf8()
+        return client.settings.sends_utf8()
             && of_warnings.iter().all(|name| settings.get(name).is_none());
     }
     let results = settings.get("character_set_results").unwrap_or_default();
@@ -158,9 +160,9 @@ async fn lock_plans(
         Some(first) if !run.plan.flags.skips_locked => {
             limit_locking::lock_plans(session, route, first, run).await
         }
-        Some(first) if limit_locking::keeps_locks(session) => Ok(Vec::from_iter(
-            skip_locked_keys::lock_plan(session, route, first, run).await?,
-        )),
+        Some(first) if limit_locking::keeps_locks(&session.client, &session.branches) => Ok(
+            Vec::from_iter(skip_locked_keys::lock_plan(session, route, first, run).await?),
+        ),
         _ => Ok(Vec::new()),
     }
 }
@@ -174,7 +176,8 @@ async fn attempt(
 ) -> Result<(Outcome, MergedRows), NoResult> {
     let described = Box::pin(shard_reads::describe(session, route, run)).await?;
     leased::acquire_all(session, &route.shards, run.plan.flags).await?;
-    let releases = plan.is_none() && skip_locked::prepare(session, route, run.plan.flags)?;
+    let releases =
+        plan.is_none() && skip_locked::prepare(&mut session.branches, route, run.plan.flags)?;
     let for_all = request(session, &route.text, route, run);
     let request_of = |n| (n, plan.map_or(&for_all, |p| &p.requests[n]));
     let mut streams = send(session, route, (0..route.shards.len()).map(request_of), run).await?;
@@ -203,7 +206,7 @@ async fn attempt(
         }
     }
     let is_flushed = writer.is_flushed();
-    let stopped = drain::drain_all(session, &mut streams).await;
+    let stopped = drain::drain_all(&mut session.branches, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     let merged = match (merged, plan) {
         // Every shard raises a warning that a single server would raise once.
@@ -221,7 +224,7 @@ async fn attempt(
         (merged, _) => merged,
     };
     if route.first_locked.is_some() && (is_victim || matches!(merged, Err(Abort::Unproven))) {
-        contention::note(session, run);
+        contention::note(&session.worker, run);
     }
     if plan.is_some() && merged.is_err() {
         writer.take_back(&mut session.io);
@@ -229,11 +232,12 @@ async fn attempt(
     match merged {
         Ok(summary) => {
             stopped?;
-            let (warnings, mut outcome) = build_outcome(session, route, &streams, summary).await?;
+            let (warnings, mut outcome) =
+                build_outcome(&mut session.branches, route, &streams, summary).await?;
             outcome.rows_sent = Some(writer.rows.get());
             key_updates::check(session)?;
             if releases {
-                skip_locked::release(session, route, &taken.counts).await?;
+                skip_locked::release(&mut session.branches, route, &taken.counts).await?;
             }
             writer.end(session, warnings);
             Ok((outcome, taken))
@@ -271,7 +275,7 @@ async fn fall_back(
     match abort {
         // Rows have been sent, and later rows may belong to the same groups.
         Abort::Inexact(error) if is_flushed => {
-            note_long_groups(session, run);
+            note_long_groups(&session.worker, run);
             Err(error.into())
         }
         Abort::Failed(error) if is_flushed => Err(error.into()),
@@ -289,7 +293,7 @@ async fn fall_back(
 
 /// Returns the warning count and the outcome, from the ends of the shards' results.
 async fn build_outcome(
-    session: &mut Session,
+    branches: &mut Branches,
     route: &MergeRoute,
     streams: &Streams,
     summary: Summary,
@@ -309,17 +313,14 @@ async fn build_outcome(
         let Some(StreamEnd::Rows(end)) = stream.end() else {
             continue;
         };
-        let branch = session.branches.held(shard)?;
+        let branch = branches.held(shard)?;
         branch.open = end.status & SERVER_STATUS_IN_TRANS != 0;
         if end.warnings > 0 {
             warned.push((shard, end.warnings));
         }
     }
     let shards = Vec::from_iter(warned.iter().map(|(shard, _)| *shard));
-    let mut fetched = session
-        .branches
-        .run_on_each(&shards, diagnostics::fetch)
-        .await;
+    let mut fetched = branches.run_on_each(&shards, diagnostics::fetch).await;
     let mut diagnostics = Diagnostics::default();
     for (shard, mut count) in warned {
         let mut own = fetched.remove(&shard).transpose()?.unwrap_or_default();
@@ -339,14 +340,14 @@ async fn build_outcome(
     }
     diagnostics.add(summary.diagnostics);
     outcome.conditions = diagnostics.into();
-    if !session.branches.in_transaction() {
-        session.branches.next = None;
+    if !branches.in_transaction() {
+        branches.next = None;
     }
     Ok((warnings, outcome))
 }
 
-fn note_long_groups(session: &Session, run: Run<'_>) {
-    let mut known = session.worker.long_groups.borrow_mut();
+fn note_long_groups(worker: &Worker, run: Run<'_>) {
+    let mut known = worker.long_groups.borrow_mut();
     if known.len() >= LONG_GROUPS_MAX {
         known.clear();
     }

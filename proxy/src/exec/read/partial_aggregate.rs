@@ -11,9 +11,11 @@ use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::sink::Row;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::cross_shard_write;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
+use crate::worker::Worker;
 use router::bind::partial_aggregation::{PartRoute, PartialRoute};
 use shard::conn::ServerResponse;
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ServerConn, ShardError, StreamEnd};
@@ -67,8 +69,8 @@ async fn run_on(
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Attempt {
-    let time = cross_shard_write::common_time(session).filter(|_| run.plan.flags.clock);
-    let work = create_tables(session, gather, route, run);
+    let time = cross_shard_write::common_time(&session.client).filter(|_| run.plan.flags.clock);
+    let work = create_tables(&session.worker, &session.client, gather, route, run);
     let columns = session.cancellable(work).await??;
     let columns = columns.ok_or(NoResult::Unsupported(INEXACT))?;
     let bytes = match load_tables(session, gather, route, run, time.as_deref()).await {
@@ -141,16 +143,14 @@ async fn load_tables(
 /// its aggregates cannot be combined exactly. A column is `None` if the temporary tables give the same
 /// definition.
 async fn create_tables(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     gather: &mut GatherConn,
     route: &PartialRoute,
     run: Run<'_>,
 ) -> Result<Option<Vec<Option<ResultColumn>>>, ExecError> {
     let conn = gather.conn()?;
-    conn.plan_session(
-        &session.client.settings.all,
-        session.client.database.on_servers(),
-    );
+    conn.plan_session(&client.settings.all, client.database.on_servers());
     let Ok(columns) = describe_columns(conn, run.text).await? else {
         return Ok(None);
     };
@@ -176,9 +176,7 @@ async fn create_tables(
             own.take_if(|own| own == finished);
         }
     }
-    gather
-        .conn()?
-        .plan_session(&copy_settings(&session.worker), None);
+    gather.conn()?.plan_session(&copy_settings(worker), None);
     Ok(Some(columns))
 }
 

@@ -72,9 +72,9 @@ impl<'a> RowLayout<'a> {
 
     /// Returns readers that order rows as a server's sort does.
     pub(super) fn order(&self, keys: &[SortKey]) -> Result<Vec<ColumnReader>, Abort> {
-        let mariadb = self.worker.flavor.get().mariadb;
+        let flavor = self.worker.flavor.get();
         let sort_bytes = self.worker.default_sort_bytes.get();
-        let reader = |key| Some(self.reader(key)?.of_sorted(mariadb, sort_bytes));
+        let reader = |key| Some(self.reader(key)?.of_sorted(flavor, sort_bytes));
         let readers = keys.iter().map(|key| reader(key).ok_or(Abort::Unsupported));
         readers.collect()
     }

@@ -125,9 +125,9 @@ pub(crate) async fn send(
         let requests = Vec::from_iter(shards.iter().map(|shard| (*shard, request.clone())));
         Box::pin(leased::prepare_all(session, shards, &requests, flags)).await?;
     }
-    let time = cross_shard_write::common_time(session).filter(|_| flags.clock);
+    let time = cross_shard_write::common_time(&session.client).filter(|_| flags.clock);
     for (n, &shard) in shards.iter().enumerate() {
-        let queued = leased::send(session, shard, &request, (flags, time.as_deref())).await?;
+        let queued = leased::send(session, shard, &request, flags, time.as_deref()).await?;
         if let Err(err) = queued {
             // The preceding shards accepted the statement and will respond.
             discard(session, &shards[..n], None).await?;

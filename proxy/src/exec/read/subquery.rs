@@ -35,7 +35,7 @@ impl Execute for SubqueriesRoute {
             if keys.values.len() + keys.nulls > rows_max {
                 return Err(TOO_MANY_ROWS);
             }
-            let set = key_set(session, subquery.kind, keys.values)?;
+            let set = key_set(&session.client, subquery.kind, keys.values)?;
             subquery.replace(&args, (&set, keys.nulls > 0), &mut splices);
         }
         let text = splices.apply(run.text);
@@ -43,7 +43,7 @@ impl Execute for SubqueriesRoute {
         let execute = async |session: &mut Session, f: &_, run: Run<'_>| {
             (tree.run_query)(session, f, run).await
         };
-        let done = internal_query::run(session, (&text, &self.params), run, execute).await;
+        let done = internal_query::run(session, &text, &self.params, run, execute).await;
         let outcome = done.ok_or(NoResult::Declined(
             "the statement cannot be planned with the constants",
         ))??;

@@ -5,6 +5,7 @@ pub(super) mod decimal;
 use self::decimal::Decimal;
 use router::analyze::comparison::Comparison;
 use shard::commands::collation::Pad;
+use sql::Flavor;
 use std::cmp::Ordering;
 use wire::Malformed;
 use wire::cells::RowShape;
@@ -12,7 +13,7 @@ use wire::column::column_type as t;
 use wire::double_text::DECIMALS_FLOATING;
 use wire::resultset::RowFormat;
 
-pub(super) const UNSIGNED: u16 = 0x20;
+const UNSIGNED: u16 = 0x20;
 
 /// A decoded, comparable value.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,7 +62,7 @@ pub(super) struct ColumnReader {
     pub at: usize,
     decoding: Decoding,
     kind: u8,
-    is_unsigned: bool,
+    flags: u16,
     format: RowFormat,
     /// The number of leading bytes of a string that are compared.
     bytes_max: usize,
@@ -97,7 +98,7 @@ impl ColumnReader {
             at,
             decoding,
             kind: column.kind,
-            is_unsigned: column.flags & UNSIGNED != 0,
+            flags: column.flags,
             format: shape.format,
             bytes_max: usize::MAX,
             is_descending: false,
@@ -110,10 +111,10 @@ impl ColumnReader {
     }
 
     /// Limits comparisons to the prefix that the servers sorted by. MySQL sorts unpadded strings in full.
-    pub(super) fn of_sorted(self, mariadb: bool, sort_bytes: usize) -> Self {
+    pub(super) fn of_sorted(self, flavor: Flavor, sort_bytes: usize) -> Self {
         let is_truncated = match self.decoding {
             Decoding::Bytes(Pad::Spaces(_)) => true,
-            Decoding::Bytes(Pad::None) => mariadb,
+            Decoding::Bytes(Pad::None) => flavor.mariadb,
             _ => false,
         };
         let bytes_max = if is_truncated { sort_bytes } else { usize::MAX };
@@ -141,7 +142,7 @@ impl ColumnReader {
             Decoding::Bytes(_) => Value::Bytes(cell[..cell.len().min(self.bytes_max)].to_vec()),
             Decoding::Decimal => Value::Decimal(Decimal::parse(cell)?),
             Decoding::Int if is_text => Value::Int(parse_int(cell)?),
-            Decoding::Int => Value::Int(little_endian(cell, self.is_unsigned)?),
+            Decoding::Int => Value::Int(little_endian(cell, self.flags)?),
             Decoding::Double if is_text => {
                 Value::Double(std::str::from_utf8(cell).ok()?.parse().ok()?)
             }
@@ -154,16 +155,18 @@ impl ColumnReader {
     }
 
     /// Compares two values in the column's sort direction. NULL is the smallest value.
-    pub(super) fn compare(&self, a: &Value, b: &Value) -> Ordering {
-        let ascending = match (a, b) {
+    pub(super) fn compare(&self, left: &Value, right: &Value) -> Ordering {
+        let ascending = match (left, right) {
             (Value::Null, Value::Null) => Ordering::Equal,
             (Value::Null, _) => Ordering::Less,
             (_, Value::Null) => Ordering::Greater,
-            (Value::Int(a), Value::Int(b)) => a.cmp(b),
+            (Value::Int(left), Value::Int(right)) => left.cmp(right),
             // Servers have no NaN, and -0 equals 0.
-            (Value::Double(a), Value::Double(b)) => a.partial_cmp(b).unwrap_or(Ordering::Equal),
-            (Value::Decimal(a), Value::Decimal(b)) => a.compare(b),
-            (Value::Bytes(a), Value::Bytes(b)) => self.compare_bytes(a, b),
+            (Value::Double(left), Value::Double(right)) => {
+                left.partial_cmp(right).unwrap_or(Ordering::Equal)
+            }
+            (Value::Decimal(left), Value::Decimal(right)) => left.compare(right),
+            (Value::Bytes(left), Value::Bytes(right)) => self.compare_bytes(left, right),
             _ => Ordering::Equal,
         };
         if self.is_descending {
@@ -173,10 +176,10 @@ impl ColumnReader {
         }
     }
 
-    fn compare_bytes(&self, a: &[u8], b: &[u8]) -> Ordering {
+    fn compare_bytes(&self, left: &[u8], right: &[u8]) -> Ordering {
         match &self.decoding {
-            Decoding::Bytes(Pad::Spaces(space)) => compare_padded(a, b, space),
-            _ => a.cmp(b),
+            Decoding::Bytes(Pad::Spaces(space)) => compare_padded(left, right, space),
+            _ => left.cmp(right),
         }
     }
 
@@ -198,8 +201,8 @@ pub(super) fn compare(readers: &[ColumnReader], a: &[Value], b: &[Value]) -> Ord
 }
 
 /// Compares weight strings, padding the shorter one with the weight of a space.
-fn compare_padded(a: &[u8], b: &[u8], space: &[u8]) -> Ordering {
-    let common = a.len().min(b.len());
+fn compare_padded(left: &[u8], right: &[u8], space: &[u8]) -> Ordering {
+    let common = left.len().min(right.len());
     let rest_against_spaces = |rest: &[u8]| {
         let spaces = space.iter().cycle();
         rest.iter()
@@ -207,10 +210,10 @@ fn compare_padded(a: &[u8], b: &[u8], space: &[u8]) -> Ordering {
             .map(|(x, y)| x.cmp(y))
             .find(|o| o.is_ne())
     };
-    a[..common].cmp(&b[..common]).then_with(|| {
-        let of_a = rest_against_spaces(&a[common..]);
-        let of_b = rest_against_spaces(&b[common..]).map(Ordering::reverse);
-        of_a.or(of_b).unwrap_or(Ordering::Equal)
+    left[..common].cmp(&right[..common]).then_with(|| {
+        let of_left = rest_against_spaces(&left[common..]);
+        let of_right = rest_against_spaces(&right[common..]).map(Ordering::reverse);
+        of_left.or(of_right).unwrap_or(Ordering::Equal)
     })
 }
 
@@ -219,28 +222,28 @@ fn parse_int(text: &[u8]) -> Option<i128> {
 }
 
 /// Decodes an integer of the binary protocol.
-pub(super) fn little_endian(cell: &[u8], is_unsigned: bool) -> Option<i128> {
+pub(super) fn little_endian(cell: &[u8], column_flags: u16) -> Option<i128> {
     let mut bytes = [0u8; 8];
     bytes.get_mut(..cell.len())?.copy_from_slice(cell);
     let unsigned = u64::from_le_bytes(bytes);
-    if is_unsigned || cell.is_empty() {
+    if column_flags & UNSIGNED != 0 || cell.is_empty() {
         return Some(unsigned.into());
     }
     let shift = 64 - 8 * cell.len() as u32;
     Some(((unsigned << shift) as i64 >> shift).into())
 }
 
-/// Maps a date and time to an order-preserving number. It is not a duration: months have 32 days.
-fn pack_datetime(date: (i128, i128, i128), micros: i128) -> i128 {
-    ((date.0 * 13 + date.1) * 32 + date.2) * 86_400_000_000 + micros
+/// Maps a date to an order-preserving microsecond count. It is not a duration: months have 32 days.
+fn pack_date(year: i128, month: i128, day: i128) -> i128 {
+    ((year * 13 + month) * 32 + day) * 86_400_000_000
 }
 
 fn datetime_of_text(cell: &[u8]) -> Option<i128> {
     let part = |from: usize, to: usize| parse_int(cell.get(from..to)?);
-    let date = (part(0, 4)?, part(5, 7)?, part(8, 10)?);
+    let date = pack_date(part(0, 4)?, part(5, 7)?, part(8, 10)?);
     match cell.len() {
-        10 => Some(pack_datetime(date, 0)),
-        _ => Some(pack_datetime(date, parse_clock_time(cell.get(11..)?)?)),
+        10 => Some(date),
+        _ => Some(date + parse_clock_time(cell.get(11..)?)?),
     }
 }
 
@@ -268,7 +271,7 @@ fn time_of_text(cell: &[u8]) -> Option<i128> {
 
 fn number(cell: &[u8], from: usize, to: usize) -> i128 {
     cell.get(from..to)
-        .and_then(|b| little_endian(b, true))
+        .and_then(|b| little_endian(b, UNSIGNED))
         .unwrap_or(0)
 }
 
@@ -277,9 +280,9 @@ fn datetime_of_binary(cell: &[u8]) -> Option<i128> {
     if usize::from(*len) != c.len() {
         return None;
     }
-    let date = (number(c, 0, 2), number(c, 2, 3), number(c, 3, 4));
+    let date = pack_date(number(c, 0, 2), number(c, 2, 3), number(c, 3, 4));
     let seconds = (number(c, 4, 5) * 60 + number(c, 5, 6)) * 60 + number(c, 6, 7);
-    Some(pack_datetime(date, seconds * 1_000_000 + number(c, 7, 11)))
+    Some(date + seconds * 1_000_000 + number(c, 7, 11))
 }
 
 fn time_of_binary(cell: &[u8]) -> Option<i128> {
@@ -318,9 +321,9 @@ mod tests {
     fn decodes_numbers_and_times_in_both_protocols() {
         assert_eq!(parse_int(b"-0007"), Some(-7));
         assert_eq!(parse_int(b"1.5"), None);
-        assert_eq!(little_endian(&[0xff], false), Some(-1));
-        assert_eq!(little_endian(&[0xff, 0], false), Some(255));
-        assert_eq!(little_endian(&[0xff; 8], true), Some(u64::MAX.into()));
+        assert_eq!(little_endian(&[0xff], 0), Some(-1));
+        assert_eq!(little_endian(&[0xff, 0], 0), Some(255));
+        assert_eq!(little_endian(&[0xff; 8], UNSIGNED), Some(u64::MAX.into()));
         assert_eq!(time_of_text(b"-00:00:01.50"), Some(-1_500_000));
         assert_eq!(time_of_text(b"838:59:59"), Some(3_020_399_000_000));
         let binary = [12, 1, 0, 0, 0, 0, 0, 0, 1, 0x20, 0xa1, 7, 0];

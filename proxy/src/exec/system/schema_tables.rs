@@ -44,6 +44,6 @@ pub(crate) async fn run(
         &lexed.tokens,
         &edits,
     );
-    let request = leased::request_with(session, run, text);
-    leased::run_request(session, shard, (request, None, run.plan.flags), run).await
+    let request = leased::request_with(&session.worker, &session.client, run, text);
+    leased::run_request(session, shard, request, None, run.plan.flags, run).await
 }

@@ -178,7 +178,7 @@ pub(crate) async fn execute(
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
     let implicit = !session.branches.in_transaction() && session.client.settings.autocommit;
-    if common_time(session).is_none() {
+    if common_time(&session.client).is_none() {
         write.timestamp = None;
     }
     session.branches.check_aborted().await?;
@@ -209,7 +209,7 @@ pub(crate) async fn execute_step(
     session: &mut Session,
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
-    write.timestamp = common_time(session);
+    write.timestamp = common_time(&session.client);
     run_parts(session, &write, RollbackBy::Caller).await
 }
 

@@ -131,7 +131,7 @@ impl Search<'_> {
         // Other connections would wait for the session's table locks.
         if shards.is_empty()
             || session.branches.locked().next().is_some()
-            || may_starve(session, &shards)
+            || may_starve(&session.worker, &session.branches, &shards)
         {
             return Ok(scope.clone());
         }

@@ -157,7 +157,12 @@ async fn read_before(
     let request = match run.bound {
         None => Request::Query(text),
         Some(bound) => {
-            let key = statement_key(session, &text, session.client.database.on_servers());
+            let key = statement_key(
+                &session.worker,
+                &session.client,
+                &text,
+                session.client.database.on_servers(),
+            );
             bound.request_of(
                 text,
                 key,

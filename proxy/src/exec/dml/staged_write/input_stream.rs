@@ -28,7 +28,7 @@ impl InputStream {
     ) -> Result<Self, ExecError> {
         control::savepoint(&session.client, &mut session.branches, BEFORE_BATCHES).await?;
         let request = leased::request(session, run);
-        let queued = leased::send(session, shard, &request, (run.plan.flags, None)).await?;
+        let queued = leased::send(session, shard, &request, run.plan.flags, None).await?;
         queued.map_err(ExecError::Server)?;
         let conn = session.branches.held(shard)?.conn()?;
         conn.flush().await?;

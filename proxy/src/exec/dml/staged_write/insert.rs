@@ -197,7 +197,7 @@ impl Inserter<'_> {
         let tail = tail(added, run);
         let has_triggers = self.has_triggers();
         let of_tail = flags_of(added.on_duplicate.unwrap_or(TokenRange::new(0, 0)), run);
-        let clock = common_time(session);
+        let clock = common_time(&session.client);
         let counted = counted(run.catalog, &staging.table);
         let tail_bound = run.bound.filter(|_| !tail.is_empty());
         let mut preset = self.by_expression.unwrap_or(session.client.last.insert_id);

@@ -216,7 +216,7 @@ async fn load(
 ) -> Result<WriteResponse, NoResult> {
     let conn = gather.conn()?;
     conn.plan_session(&client_settings(&session.worker, &session.client), None);
-    if let Some(time) = common_time(session) {
+    if let Some(time) = common_time(&session.client) {
         conn.plan_clock(&time);
     }
     let zone = run.route_context(session).args.context.zone;
@@ -276,7 +276,7 @@ async fn read_input(
     if !session.client.settings.sends_utf8() {
         variables.push(("character_set_results".into(), "utf8mb4".into()));
     }
-    if let Some(time) = common_time(session).filter(|_| run.plan.flags.clock) {
+    if let Some(time) = common_time(&session.client).filter(|_| run.plan.flags.clock) {
         variables.push(("timestamp".into(), time));
     }
     let can_stream = |shard| can_write_while_reading(shard, staging, run);
@@ -303,10 +303,17 @@ async fn read_input(
             .await?
             .into_result()?)
     };
-    let sql = (&route.input.text[..], &route.input.params[..]);
+    let sql = &route.input;
     let reading = async |session: &mut Session| {
-        let attempt =
-            internal_query::run_in_format(session, sql, RowFormat::Binary, run, execute).await;
+        let attempt = internal_query::run_in_format(
+            session,
+            &sql.text,
+            &sql.params,
+            RowFormat::Binary,
+            run,
+            execute,
+        )
+        .await;
         attempt.ok_or(NEEDS_GATHER)?
     };
     match run_with_variables(session, &variables.into(), reading).await {

@@ -32,7 +32,7 @@ pub(super) fn of_delete(
         Request::Bulk(_) => b"",
     };
     Ok(match without_condition(text, &session.lex(text)?.tokens) {
-        Some(text) => leased::request_with(session, run, text),
+        Some(text) => leased::request_with(&session.worker, &session.client, run, text),
         None => {
             // The second run raises the same warnings.
             ok.warnings = 0;

@@ -1,7 +1,7 @@
 //! Converts a fold's values to the client's column types. The shards run a rewritten query, and types depend
 //! on whether a column went through an internal temporary table.
 
-use crate::exec::read::value::{UNSIGNED, little_endian};
+use crate::exec::read::value::little_endian;
 use wire::cells::is_unprefixed;
 use wire::column::{ResultColumn, column_type as t};
 use wire::resultset::RowFormat;
@@ -39,6 +39,6 @@ fn width(kind: u8) -> Option<usize> {
 /// Returns a binary integer with the width of the column `to`; `None` if the cell needs no conversion.
 pub(super) fn resized(cell: &[u8], from: &ResultColumn, to: &ResultColumn) -> Option<Vec<u8>> {
     let width = width(to.kind).filter(|width| *width != cell.len())?;
-    let number = little_endian(cell, from.flags & UNSIGNED != 0)?;
+    let number = little_endian(cell, from.flags)?;
     Some(number.to_le_bytes()[..width].to_vec())
 }

@@ -126,19 +126,24 @@ impl GatherConn {
         let mut lease = lease.await?;
         lease.note_calls(&session.client.statement.calls, shard.0);
         check_binlog_format(lease.conn()?, &session.worker, shard).await?;
-        Ok(Self::on(session, Owner::Statement(lease))?)
+        Ok(Self::on(
+            &session.worker,
+            &session.client,
+            Owner::Statement(lease),
+        )?)
     }
 
     /// Uses the session's own connection, which holds the session's named locks.
     pub(in crate::exec) fn from_session(
-        session: &Session,
+        worker: &Worker,
+        client: &ClientState,
         branch: Branch,
     ) -> Result<Self, ShardError> {
-        Self::on(session, Owner::Session(branch))
+        Self::on(worker, client, Owner::Session(branch))
     }
 
-    fn on(session: &Session, owner: Owner) -> Result<Self, ShardError> {
-        let settings = copy_settings(&session.worker);
+    fn on(worker: &Worker, client: &ClientState, owner: Owner) -> Result<Self, ShardError> {
+        let settings = copy_settings(worker);
         let mut gather = Self {
             owner,
             tables: Vec::new(),
@@ -147,7 +152,7 @@ impl GatherConn {
             tie_breakers: None,
             time: None,
         };
-        let database = session.client.database.on_servers();
+        let database = client.database.on_servers();
         let conn = gather.conn()?;
         conn.plan_session(&settings, database);
         // A statement prepared on a view would keep reading the view instead of the temporary table.

@@ -51,6 +51,13 @@ pub(super) enum Progress {
     FirstRows(FirstRowsRead),
 }
 
+/// What a read is sent for.
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    Estimate,
+    Copy,
+}
+
 /// Fetches the tables of one route into temporary tables.
 pub(super) struct Fetcher<'r> {
     route: &'r GatherRoute,
@@ -117,7 +124,7 @@ impl<'r> Fetcher<'r> {
         }
         loop {
             let is_new = resumed.is_none();
-            let (read, is_estimate) = match resumed.take().or_else(|| self.schedule.step()) {
+            let (read, purpose) = match resumed.take().or_else(|| self.schedule.step()) {
                 None => return Ok(Progress::Done),
                 Some(FetchStep::Keys(source, link)) => {
                     let keys =
@@ -132,12 +139,12 @@ impl<'r> Fetcher<'r> {
                         self.schedule.record_estimate(estimate);
                         continue;
                     }
-                    None => (read, true),
+                    None => (read, Purpose::Estimate),
                 },
-                Some(FetchStep::Copy(read)) => (read, false),
+                Some(FetchStep::Copy(read)) => (read, Purpose::Copy),
             };
             if is_new
-                && !is_estimate
+                && purpose == Purpose::Copy
                 && sources.uses_session_conns()
                 && let Some(first) = read.first_rows_read(catalog, self.lock_of(&read))
             {
@@ -145,7 +152,7 @@ impl<'r> Fetcher<'r> {
                 return Ok(Progress::FirstRows(first));
             }
             let result = self
-                .execute_read(sources, budget, gather, &read, is_estimate)
+                .execute_read(sources, budget, gather, &read, purpose)
                 .await;
             let pushdown_failed = result
                 .as_ref()
@@ -198,7 +205,7 @@ impl<'r> Fetcher<'r> {
         budget: &mut Budget,
         gather: &mut GatherConn,
         read: &TableRead<'r>,
-        is_estimate: bool,
+        purpose: Purpose,
     ) -> Result<u32, ExecError> {
         let table = &read.copied.table;
         let needs_session = read.copied.needs_session();
@@ -211,7 +218,7 @@ impl<'r> Fetcher<'r> {
         }
         let Run { catalog, bound, .. } = self.run;
         let time = self.time.filter(|_| needs_session);
-        let locks = !is_estimate && !lock.is_empty();
+        let locks = purpose == Purpose::Copy && !lock.is_empty();
         let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
                 reference_locks::lock_same_rows(sources, read, free, &known, time, bound).await?
@@ -237,7 +244,7 @@ impl<'r> Fetcher<'r> {
             reads_view: table.is_view,
             is_set: false,
         };
-        if is_estimate {
+        if purpose == Purpose::Estimate {
             let estimate = semi_join::estimate(sources, query).await?;
             if let Some((cache, key)) = self.estimates.zip(read.estimate_key()) {
                 cache.insert(key, estimate);

@@ -7,8 +7,10 @@ use crate::exec::backend::leased;
 use crate::exec::backend::relay::{RelayEnd, RelayOptions};
 use crate::exec::backend::request::Request;
 use crate::exec::session_state::user_variables;
+use crate::session::client_state::ClientState;
 use crate::session::outcome::Path;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::worker::Worker;
 use router::StatementFlags;
 use shard::ServerConn;
 
@@ -19,7 +21,7 @@ pub(in crate::exec) async fn run_statement(
     run: Run<'_>,
 ) -> ExecResult {
     let request = request::build(session, gather, run).await?;
-    run_request(session, gather, (&request, 0), run).await
+    run_request(session, gather, &request, 0, run).await
 }
 
 /// Runs `request` in place of the client's statement and relays its response. `warnings_before` counts the
@@ -27,7 +29,8 @@ pub(in crate::exec) async fn run_statement(
 pub(in crate::exec) async fn run_request(
     session: &mut Session,
     gather: &mut GatherConn,
-    (request, warnings_before): (&Request, u16),
+    request: &Request,
+    warnings_before: u16,
     run: Run<'_>,
 ) -> ExecResult {
     let mut flags = run.plan.flags;
@@ -48,7 +51,7 @@ pub(in crate::exec) async fn run_request(
     };
     let end =
         leased::relay_aside(&mut session.io, conn, &session.client.info, options, &pool).await?;
-    let outcome = build_outcome(session, conn, &end, flags, run).await;
+    let outcome = build_outcome(&session.worker, &mut session.client, conn, &end, flags, run).await;
     outcome.map_err(|error| {
         conn.dirty = true;
         if run.sink.is_client() && end.has_columns {
@@ -62,7 +65,8 @@ pub(in crate::exec) async fn run_request(
 
 /// Builds the statement's outcome from the relayed response and from the state of its connection.
 async fn build_outcome(
-    session: &mut Session,
+    worker: &Worker,
+    client: &mut ClientState,
     conn: &mut ServerConn,
     end: &RelayEnd,
     flags: StatementFlags,
@@ -86,13 +90,7 @@ async fn build_outcome(
     }
     if flags.writes_user_variables {
         // Some variables may have been assigned before an error.
-        user_variables::sync_from(
-            &session.worker,
-            &mut session.client,
-            conn,
-            &user_variables::names_in(run),
-        )
-        .await?;
+        user_variables::sync_from(worker, client, conn, &user_variables::names_in(run)).await?;
     }
     Ok(outcome)
 }

@@ -43,6 +43,15 @@ enum PassResult {
     NotTried,
 }
 
+/// The passes of one join with LIMIT.
+struct LimitJoin<'a> {
+    session: &'a mut Session,
+    gather: &'a mut GatherConn,
+    route: &'a GatherRoute,
+    leading: &'a LeadingRoute,
+    run: Run<'a>,
+}
+
 /// Copies only the rows that a join with LIMIT needs. Returns `None` if all rows must be copied.
 pub(super) async fn copy(
     session: &mut Session,
@@ -51,12 +60,22 @@ pub(super) async fn copy(
     locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<Option<Gathered>, ExecError> {
+    let Some(leading) = &route.leading else {
+        return Ok(None);
+    };
+    let mut join = LimitJoin {
+        session,
+        gather,
+        route,
+        leading,
+        run,
+    };
     if route.tables.iter().any(|t| t.skips_locked()) {
-        return copy_skip_locked(session, gather, route, locking, run).await;
+        return join.copy_skip_locked(locking).await;
     }
     // Under LOCK TABLES, other connections would wait for the session's own locks, and rows need no locks.
-    if locking.locks == LockScope::Nothing || session.branches.locked().next().is_some() {
-        return Ok(match search(session, gather, route, locking, run).await? {
+    if locking.locks == LockScope::Nothing || join.session.branches.locked().next().is_some() {
+        return Ok(match join.search(locking).await? {
             (PassResult::Enough(gathered, _), _) => Some(gathered),
             _ => None,
         });
@@ -65,15 +84,15 @@ pub(super) async fn copy(
         is_dry_run: true,
         ..locking
     };
-    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
+    let wanted = leading.wanted;
     for attempt in 0..PASSES_MAX {
-        let (verdict, mut part) = search(session, gather, route, dry_run, run).await?;
+        let (verdict, mut part) = join.search(dry_run).await?;
         part.rows = match verdict {
             PassResult::Enough(_, rows) => rows,
             PassResult::NotTried => wanted * GROWTH.pow(attempt),
             PassResult::TooFew(_) | PassResult::Unusable => break,
         };
-        match run_pass(session, gather, route, locking, part, run).await? {
+        match join.run_pass(locking, part).await? {
             PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
             PassResult::TooFew(_) => {}
             PassResult::Unusable | PassResult::NotTried => break,
@@ -82,140 +101,115 @@ pub(super) async fn copy(
     Ok(None)
 }
 
-/// Adds on each pass only as many unlocked leading rows as the result lacks, because other sessions would
-/// skip any extra row.
-async fn copy_skip_locked(
-    session: &mut Session,
-    gather: &mut GatherConn,
-    route: &GatherRoute,
-    locking: Locking<'_>,
-    run: Run<'_>,
-) -> Result<Option<Gathered>, ExecError> {
-    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
-    let mut part = LeadingRows {
-        rows: wanted,
-        yields_to: SMALL_TABLE_FACTOR * wanted,
-    };
-    for _ in 0..SKIP_LOCKED_PASSES_MAX {
-        let found = match run_pass(session, gather, route, locking, part, run).await? {
-            PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
-            PassResult::TooFew(found) => found,
-            PassResult::Unusable | PassResult::NotTried => break,
+impl LimitJoin<'_> {
+    /// Adds on each pass only as many unlocked leading rows as the result lacks, because other sessions would
+    /// skip any extra row.
+    async fn copy_skip_locked(
+        &mut self,
+        locking: Locking<'_>,
+    ) -> Result<Option<Gathered>, ExecError> {
+        let wanted = self.leading.wanted;
+        let mut part = LeadingRows {
+            rows: wanted,
+            yields_to: SMALL_TABLE_FACTOR * wanted,
         };
-        let misses = part.rows.saturating_sub(found);
-        part.rows += wanted
-            .saturating_sub(found)
-            .max(misses / MISSES_PER_EXTRA_ROW);
-    }
-    Ok(None)
-}
-
-/// Runs passes with a growing number of leading rows. Returns the verdict and the size of the last pass.
-async fn search(
-    session: &mut Session,
-    gather: &mut GatherConn,
-    route: &GatherRoute,
-    locking: Locking<'_>,
-    run: Run<'_>,
-) -> Result<(PassResult, LeadingRows), ExecError> {
-    let wanted = route.leading.as_ref().map_or(1, |l| l.wanted);
-    let rows = INITIAL_ROWS.max(2 * wanted);
-    let yields_to = SMALL_TABLE_FACTOR * if locking.is_dry_run { wanted } else { rows };
-    let mut part = LeadingRows { rows, yields_to };
-    for _ in 1..PASSES_MAX {
-        match run_pass(session, gather, route, locking, part, run).await? {
-            PassResult::TooFew(_) => part.rows *= GROWTH,
-            verdict => return Ok((verdict, part)),
+        for _ in 0..SKIP_LOCKED_PASSES_MAX {
+            let found = match self.run_pass(locking, part).await? {
+                PassResult::Enough(gathered, _) => return Ok(Some(gathered)),
+                PassResult::TooFew(found) => found,
+                PassResult::Unusable | PassResult::NotTried => break,
+            };
+            let misses = part.rows.saturating_sub(found);
+            part.rows += wanted
+                .saturating_sub(found)
+                .max(misses / MISSES_PER_EXTRA_ROW);
         }
-        part.yields_to = part.yields_to.max(part.rows);
+        Ok(None)
     }
-    Ok((
-        run_pass(session, gather, route, locking, part, run).await?,
-        part,
-    ))
-}
 
-async fn run_pass(
-    session: &mut Session,
-    gather: &mut GatherConn,
-    route: &GatherRoute,
-    locking: Locking<'_>,
-    part: LeadingRows,
-    run: Run<'_>,
-) -> Result<PassResult, ExecError> {
-    let gathered = match pass::run(
-        session,
-        gather,
-        &route.with_leading_rows(part),
-        locking,
-        run,
-    )
-    .await
-    {
-        Ok(PassOutcome::Gathered(gathered)) => gathered,
-        Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
-        Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
-        // If the statement itself is at fault, the server reports the error again later.
-        Err(ExecError::Server(_)) if locking.is_dry_run => return Ok(PassResult::NotTried),
-        Err(error) if exceeds_gather_limit(&error) => return Ok(PassResult::Unusable),
-        Err(error) => return Err(error),
-    };
-    match &route.leading {
-        Some(leading) => {
-            check(
-                session,
-                gather,
-                (leading, part.rows),
-                (gathered, locking.is_dry_run),
-                run,
-            )
-            .await
+    /// Runs passes with a growing number of leading rows. Returns the verdict and the size of the last pass.
+    async fn search(
+        &mut self,
+        locking: Locking<'_>,
+    ) -> Result<(PassResult, LeadingRows), ExecError> {
+        let wanted = self.leading.wanted;
+        let rows = INITIAL_ROWS.max(2 * wanted);
+        let yields_to = SMALL_TABLE_FACTOR * if locking.is_dry_run { wanted } else { rows };
+        let mut part = LeadingRows { rows, yields_to };
+        for _ in 1..PASSES_MAX {
+            match self.run_pass(locking, part).await? {
+                PassResult::TooFew(_) => part.rows *= GROWTH,
+                verdict => return Ok((verdict, part)),
+            }
+            part.yields_to = part.yields_to.max(part.rows);
         }
-        None => Ok(PassResult::Unusable),
+        Ok((self.run_pass(locking, part).await?, part))
     }
-}
 
-/// Queries the temporary tables to see whether the result comes from the first `rows` of the leading table.
-async fn check(
-    session: &Session,
-    gather: &mut GatherConn,
-    (leading, rows): (&LeadingRoute, u64),
-    (gathered, is_dry_run): (Gathered, bool),
-    run: Run<'_>,
-) -> Result<PassResult, ExecError> {
-    let settings = copy_settings(&session.worker);
-    let select = leading.first_keys(rows);
-    gather.conn()?.plan_session(&settings, None);
-    let Some(first) = probe::query_rows(session, gather, (select.as_bytes(), &[]), None).await?
-    else {
-        return Ok(PassResult::Unusable);
-    };
-    let are_all = (first.len() as u64) < rows;
-    if are_all && !is_dry_run {
-        return Ok(PassResult::Enough(gathered, rows));
+    async fn run_pass(
+        &mut self,
+        locking: Locking<'_>,
+        part: LeadingRows,
+    ) -> Result<PassResult, ExecError> {
+        let route = self.route.with_leading_rows(part);
+        let gathered = match pass::run(self.session, self.gather, &route, locking, self.run).await {
+            Ok(PassOutcome::Gathered(gathered)) => gathered,
+            Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
+            Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),
+            // If the statement itself is at fault, the server reports the error again later.
+            Err(ExecError::Server(_)) if locking.is_dry_run => return Ok(PassResult::NotTried),
+            Err(error) if exceeds_gather_limit(&error) => return Ok(PassResult::Unusable),
+            Err(error) => return Err(error),
+        };
+        self.check(locking, part.rows, gathered).await
     }
-    gather.conn_for(&session.client)?;
-    let result = (
-        &leading.result_keys.text[..],
-        &leading.result_keys.params[..],
-    );
-    let result = probe::query_rows(session, gather, result, run.bound).await?;
-    gather.conn()?.plan_session(&settings, None);
-    let Some(result) = result else {
-        return Ok(PassResult::Unusable);
-    };
-    let positions: HashMap<_, _> = first.iter().zip(1..).collect();
-    let last = result
-        .last()
-        .filter(|_| result.len() as u64 == leading.wanted);
-    Ok(match last.and_then(|key| positions.get(key)) {
-        Some(position) => PassResult::Enough(gathered, *position),
-        None if are_all => PassResult::Enough(gathered, rows),
-        None => PassResult::TooFew(
-            result
-                .iter()
-                .filter(|key| positions.contains_key(key))
-                .count() as u64,
-        ),
-    })
+
+    /// Checks on the temporary tables whether the result comes from the first `rows` of the leading table.
+    async fn check(
+        &mut self,
+        locking: Locking<'_>,
+        rows: u64,
+        gathered: Gathered,
+    ) -> Result<PassResult, ExecError> {
+        let Self {
+            session,
+            gather,
+            leading,
+            run,
+            ..
+        } = self;
+        let settings = copy_settings(&session.worker);
+        let select = leading.first_keys(rows);
+        gather.conn()?.plan_session(&settings, None);
+        let Some(first) = probe::query_rows(session, gather, select.as_bytes(), &[], None).await?
+        else {
+            return Ok(PassResult::Unusable);
+        };
+        let are_all = (first.len() as u64) < rows;
+        if are_all && !locking.is_dry_run {
+            return Ok(PassResult::Enough(gathered, rows));
+        }
+        gather.conn_for(&session.client)?;
+        let keys = &leading.result_keys;
+        let result =
+            probe::query_rows(session, gather, &keys.text, &keys.params, run.bound).await?;
+        gather.conn()?.plan_session(&settings, None);
+        let Some(result) = result else {
+            return Ok(PassResult::Unusable);
+        };
+        let positions: HashMap<_, _> = first.iter().zip(1..).collect();
+        let last = result
+            .last()
+            .filter(|_| result.len() as u64 == leading.wanted);
+        Ok(match last.and_then(|key| positions.get(key)) {
+            Some(position) => PassResult::Enough(gathered, *position),
+            None if are_all => PassResult::Enough(gathered, rows),
+            None => PassResult::TooFew(
+                result
+                    .iter()
+                    .filter(|key| positions.contains_key(key))
+                    .count() as u64,
+            ),
+        })
+    }
 }

@@ -30,14 +30,8 @@ pub(super) async fn lock(
         };
         merge::lock_first_rows(session, &route, read.may_tie, run).await
     };
-    match Box::pin(internal_query::run(
-        session,
-        (&read.text, &read.params),
-        run,
-        lock,
-    ))
-    .await
-    {
+    let locking = internal_query::run(session, &read.text, &read.params, run, lock);
+    match Box::pin(locking).await {
         Some(Err(error)) if is_expression_error(&error) => {
             if session.branches.in_transaction() {
                 // The read that copies the rows hits the same error and handles it.

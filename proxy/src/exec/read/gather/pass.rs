@@ -26,27 +26,27 @@ pub(super) enum PassOutcome {
 }
 
 pub(super) async fn run(
-    s: &mut Session,
+    session: &mut Session,
     gather: &mut GatherConn,
     route: &GatherRoute,
     locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<PassOutcome, ExecError> {
     let time = gather.time.clone();
-    let isolation = isolation_variable(&s.worker);
+    let isolation = isolation_variable(&session.worker);
     let mut fetcher = Fetcher::new(route, run, locking, time.as_deref());
     fetcher.estimates = Some(&run.plan.estimates);
-    let mut budget = Budget::new(&s.worker);
-    gather.clear(&s.worker).await?;
-    let steps = s.client.statement.steps.clone();
+    let mut budget = Budget::new(&session.worker);
+    gather.clear(&session.worker).await?;
+    let steps = session.client.statement.steps.clone();
     let writes = locking
         .staged
-        .is_some_and(|staged| reads_as_writer(s, route, staged));
+        .is_some_and(|staged| reads_as_writer(session, route, staged));
     loop {
-        let worker = &*s.worker;
-        let client = &s.client;
+        let worker = &*session.worker;
+        let client = &session.client;
         let thread = gather.thread();
-        let sources = Sources::for_reads(worker, client, &mut s.branches, count_reads(route));
+        let sources = Sources::for_reads(worker, client, &mut session.branches, count_reads(route));
         let mut sources = if locking.is_dry_run {
             sources.outside_transaction(isolation)
         } else if writes {
@@ -69,26 +69,30 @@ pub(super) async fn run(
             }
             Ok::<_, ExecError>(Some(progress))
         };
-        let session = (worker, &s.io, &*client.info);
-        let result = steps.wait(session, thread, work).await;
+        let result = steps
+            .wait((worker, &session.io, &*client.info), thread, work)
+            .await;
         drop(sources);
-        match s.branches.after_steps(client, result).await? {
+        match session.branches.after_steps(client, result).await? {
             None => return Ok(PassOutcome::NotTried),
             Some(Progress::Done) => break,
             Some(Progress::PushdownFailed(table)) => return Ok(PassOutcome::PushdownFailed(table)),
             Some(Progress::FirstRows(read)) => {
-                let info = s.client.info.clone();
-                if let Some(rows) = steps.lend(info, limit_locking::lock(s, &read, run)).await? {
+                let info = session.client.info.clone();
+                if let Some(rows) = steps
+                    .lend(info, limit_locking::lock(session, &read, run))
+                    .await?
+                {
                     fetcher.restrict_to(&read, &rows);
                 }
             }
         }
     }
-    if let Some(table) = probe::find_repeated_hour(s, gather, route).await? {
+    if let Some(table) = probe::find_repeated_hour(session, gather, route).await? {
         return Ok(PassOutcome::PushdownFailed(table));
     }
-    let views = gather.compute_views(&s.worker, &s.client, run.catalog, route);
-    s.cancellable(views).await??;
+    let views = gather.compute_views(&session.worker, &session.client, run.catalog, route);
+    session.cancellable(views).await??;
     let bytes = budget.bytes;
     let targets = fetcher.targets;
     Ok(PassOutcome::Gathered(Gathered { bytes, targets }))

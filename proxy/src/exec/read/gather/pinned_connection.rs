@@ -4,17 +4,19 @@ use super::connection::{GatherConn, check_binlog_format};
 use super::final_query::run_statement;
 use super::row_copy;
 use crate::exec::Run;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
 use router::bind::gather::GatherRoute;
 
 /// True if the rows can be read on other connections. Those would not see a transaction's changes, would wait
 /// for its locks, and share no snapshot.
-fn is_possible(session: &Session) -> bool {
-    session.client.settings.autocommit
-        && !session.client.transactions.consistent_read.is_on()
-        && !session.branches.in_transaction()
-        && session.branches.locked().next().is_none()
+fn is_possible(client: &ClientState, branches: &Branches) -> bool {
+    client.settings.autocommit
+        && !client.transactions.consistent_read.is_on()
+        && !branches.in_transaction()
+        && branches.locked().next().is_none()
 }
 
 /// Runs a read that calls GET_LOCK or another named-lock function.
@@ -23,7 +25,7 @@ pub(super) async fn with_named_locks(
     route: &GatherRoute,
     statement: Run<'_>,
 ) -> ExecResult {
-    if !is_possible(session) {
+    if !is_possible(&session.client, &session.branches) {
         return Err(ReadError::NamedLock.into());
     }
     let variables = statement.plan.flags.reads_user_variables;
@@ -48,7 +50,7 @@ async fn run(session: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecRe
     let branch = session.branches.take(shard).ok_or(missing)?;
     // Until the connection is returned, the session's state on it counts as lost.
     let had_lost = std::mem::replace(&mut session.branches.lost_locks, true);
-    let mut gather = GatherConn::from_session(session, branch)?;
+    let mut gather = GatherConn::from_session(&session.worker, &session.client, branch)?;
     // Interrupting the statement in the middle of a response also closes the connection.
     let pinned = |session: &Session| {
         session

@@ -26,7 +26,7 @@ pub(in crate::exec) async fn find_repeated_hour(
         gather
             .conn()?
             .plan_session(&session.worker.intern(in_zone), None);
-        let found = query_rows(session, gather, (select.as_bytes(), &[]), None).await?;
+        let found = query_rows(session, gather, select.as_bytes(), &[], None).await?;
         gather.conn()?.plan_session(&settings, None);
         if found.is_none_or(|rows| !rows.is_empty()) {
             return Ok(Some(copied.table.name.clone()));
@@ -39,7 +39,8 @@ pub(in crate::exec) async fn find_repeated_hour(
 pub(super) async fn query_rows(
     session: &Session,
     gather: &mut GatherConn,
-    (select, params): (&[u8], &[u16]),
+    select: &[u8],
+    params: &[u16],
     bound: Option<&BoundStatement<'_>>,
 ) -> Result<Option<Vec<Vec<u8>>>, ExecError> {
     let (_, login) = gather.pool_and_login()?;

@@ -28,7 +28,8 @@ pub(in crate::exec) async fn build(
         Some(text) => {
             let tokens = session.lex(&text)?.tokens;
             leased::request_with(
-                session,
+                &session.worker,
+                &session.client,
                 run,
                 session_functions::replace(&session.worker, &session.client, &text, &tokens),
             )
@@ -56,5 +57,10 @@ pub(in crate::exec) async fn build(
     else {
         return Ok(request);
     };
-    Ok(leased::request_with(session, run, text))
+    Ok(leased::request_with(
+        &session.worker,
+        &session.client,
+        run,
+        text,
+    ))
 }

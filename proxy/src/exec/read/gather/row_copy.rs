@@ -39,7 +39,7 @@ pub(in crate::exec) async fn copy(
     };
     let evaluates_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
     if (evaluates_twice || run.plan.flags.locking) && run.plan.flags.clock {
-        gather.time = cross_shard_write::common_time(session);
+        gather.time = cross_shard_write::common_time(&session.client);
     }
     let worker = session.worker.clone();
     let steps = session.client.statement.steps.clone();

@@ -2,8 +2,8 @@
 
 use crate::exec::operator::NoResult;
 use crate::exec::sink::{Row, RowSink};
-use crate::session::Session;
 use crate::session::client_io::ClientIo;
+use crate::session::client_state::ClientState;
 use std::cell::{Cell, RefCell};
 use wire::column::ResultColumn;
 use wire::resultset::RowFormat;
@@ -29,10 +29,10 @@ pub(super) struct Collector<C> {
 }
 
 impl<C> Collector<C> {
-    pub(super) fn new(session: &Session, format: RowFormat, bytes_max: usize) -> Self {
+    pub(super) fn new(client: &ClientState, format: RowFormat, bytes_max: usize) -> Self {
         Self {
             format,
-            has_utf8_names: session.client.settings.has_utf8_names(),
+            has_utf8_names: client.settings.has_utf8_names(),
             bytes_max,
             bytes: Cell::new(0),
             collected: RefCell::new(Err(INCOMPLETE)),

@@ -47,7 +47,7 @@ pub(super) async fn run(
     for batch in batches {
         let values = input.keys.iter().enumerate().map(|(n, key)| {
             let values = BTreeSet::from_iter(batch.iter().map(|key| key[n].clone()));
-            key_set(session, key.kind, Vec::from_iter(values))
+            key_set(&session.client, key.kind, Vec::from_iter(values))
         });
         let values: Vec<KeySet> = values.collect::<Result<_, _>>()?;
         let first = all.as_ref().map_or(0, InputRows::len);

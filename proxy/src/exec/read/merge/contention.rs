@@ -6,6 +6,7 @@ use super::request::request;
 use super::shard_reads::first_cells;
 use crate::exec::Run;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use router::bind::merge::MergeRoute;
 use router::bind::merge::locking_read::LockProbe;
 use std::time::{Duration, Instant};
@@ -17,8 +18,8 @@ const CONTENDED_MAX: usize = 10_000;
 
 /// Marks a statement as contended: its first rows changed before they were locked, or it was a deadlock
 /// victim.
-pub(super) fn note(session: &Session, run: Run<'_>) {
-    let mut known = session.worker.contended.borrow_mut();
+pub(super) fn note(worker: &Worker, run: Run<'_>) {
+    let mut known = worker.contended.borrow_mut();
     if known.len() >= CONTENDED_MAX {
         known.clear();
     }

@@ -1,8 +1,9 @@
 //! Drains or kills results that the merge has not read to the end.
 
 use crate::exec::backend::row_streams::Streams;
+use crate::session::ExecError;
+use crate::session::branches::Branches;
 use crate::session::cancellation::spawn_kill;
-use crate::session::{ExecError, Session};
 use std::time::Duration;
 
 /// How long draining a result may take before its query is killed. This is longer than a reconnect takes.
@@ -10,13 +11,13 @@ const DRAIN_WAIT: Duration = Duration::from_millis(50);
 
 /// Ends all pending results. Connections that belong to a transaction stay open.
 pub(super) async fn drain_all(
-    session: &mut Session,
+    branches: &mut Branches,
     streams: &mut Streams,
 ) -> Result<(), ExecError> {
     for n in 0..streams.len() {
         let (shard, stream) = streams.get(n);
         let is_over = stream.end().is_some();
-        let Some(branch) = session.branches.get(shard).filter(|_| !is_over) else {
+        let Some(branch) = branches.get(shard).filter(|_| !is_over) else {
             continue;
         };
         let keep = branch.open || !branch.pins.is_empty();
@@ -25,7 +26,7 @@ pub(super) async fn drain_all(
         };
         let thread_id = conn.thread_id;
         let login = branch.lease.login();
-        let drain = streams.drain(n, &mut session.branches);
+        let drain = streams.drain(n, branches);
         if let Ok(Ok(())) = tokio::time::timeout(DRAIN_WAIT, drain).await {
             continue;
         }
@@ -34,18 +35,18 @@ pub(super) async fn drain_all(
             if let Err(error) = shard::kill_query(&login, thread_id).await {
                 tracing::debug!(%error, "KILL QUERY did not reach the shard");
             }
-            drained = streams.drain(n, &mut session.branches).await.is_ok();
+            drained = streams.drain(n, branches).await.is_ok();
         } else {
             spawn_kill(login, thread_id);
         }
         if drained {
             continue;
         }
-        let branch = session.branches.held(shard)?;
+        let branch = branches.held(shard)?;
         let lost = branch.conn().map(|conn| conn.lost());
         branch.lease.discard();
         if keep && let Ok(lost) = lost {
-            return Err(session.branches.abort(lost).await);
+            return Err(branches.abort(lost).await);
         }
     }
     Ok(())

@@ -19,6 +19,8 @@ use crate::exec::Run;
 use crate::exec::backend::request::Request;
 use crate::exec::backend::side_connections::{COMMITTED, UNCOMMITTED};
 use crate::exec::session_state::isolation::locks_gaps;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use router::bind::merge::MergeRoute;
 use router::bind::merge::locking_read::LockProbe;
@@ -68,11 +70,14 @@ pub(super) async fn lock_plans(
     first: &LockProbe,
     run: Run<'_>,
 ) -> Result<Vec<LockPlan>, ExecError> {
-    if keeps_locks(session) {
+    if keeps_locks(&session.client, &session.branches) {
         contention::queue(session, route, first, run).await?;
     }
     let locks_gaps = locks_gaps(session);
-    let table = first.table.as_deref().filter(|_| keeps_locks(session));
+    let table = first
+        .table
+        .as_deref()
+        .filter(|_| keeps_locks(&session.client, &session.branches));
     // The session's own changes count. Without gap locks, it must wait for rows that others are deleting.
     let taken = match (locks_gaps, table) {
         (true, Some(table)) => {
@@ -157,6 +162,6 @@ pub(super) async fn ends_in_tie(
 }
 
 /// True if locks outlive the statement sent to a shard.
-pub(super) fn keeps_locks(session: &Session) -> bool {
-    session.branches.in_transaction() || !session.client.settings.autocommit
+pub(super) fn keeps_locks(client: &ClientState, branches: &Branches) -> bool {
+    branches.in_transaction() || !client.settings.autocommit
 }

@@ -26,7 +26,12 @@ pub(super) fn request_with(
     // The text of a one-off statement has values that would fill the cache.
     let key = match bound.key {
         ONCE => ONCE,
-        _ => statement_key(session, text, session.client.database.on_servers()),
+        _ => statement_key(
+            &session.worker,
+            &session.client,
+            text,
+            session.client.database.on_servers(),
+        ),
     };
     let params: Vec<Param> = params.map(Param::Client).collect();
     bound.request_of(text.into(), key, &params)

@@ -28,7 +28,7 @@ pub(super) async fn send(
     run: Run<'_>,
 ) -> Result<Streams, ExecError> {
     let flags = run.plan.flags;
-    let time = cross_shard_write::common_time(session).filter(|_| flags.clock);
+    let time = cross_shard_write::common_time(&session.client).filter(|_| flags.clock);
     let mut streams = Streams::default();
     let requests = Vec::from_iter(requests.map(|(n, request)| (route.shards[n], request.clone())));
     if requests.iter().any(|(_, request)| request.is_prepared()) {
@@ -41,10 +41,10 @@ pub(super) async fn send(
         .await?;
     }
     for (shard, request) in requests {
-        let queued = leased::send(session, shard, &request, (flags, time.as_deref())).await?;
+        let queued = leased::send(session, shard, &request, flags, time.as_deref()).await?;
         if let Err(err) = queued {
             // The earlier shards accepted the statement and are sending results.
-            drain_all(session, &mut streams).await?;
+            drain_all(&mut session.branches, &mut streams).await?;
             session.check_after_error(&route.shards).await;
             return Err(ExecError::Server(err));
         }
@@ -130,7 +130,7 @@ async fn read(
         Ok::<_, ExecError>(())
     };
     let found = cancellable(&session.worker, &session.io, &session.client.info, reading).await;
-    let stopped = drain_all(session, &mut streams).await;
+    let stopped = drain_all(&mut session.branches, &mut streams).await;
     let is_victim = lock_waits::was_victim(watch).await;
     match found.and_then(|found| found) {
         Ok(()) => stopped.map(|()| streams),

@@ -5,7 +5,8 @@
 //! used a table there before; otherwise InnoDB keeps them. Without SKIP LOCKED the locks must stay, because
 //! they block new rows that would sort first.
 
-use crate::session::{ExecError, Session};
+use crate::session::ExecError;
+use crate::session::branches::Branches;
 use catalog::ShardId;
 use router::StatementFlags;
 use router::bind::merge::MergeRoute;
@@ -14,18 +15,17 @@ const SAVEPOINT: &str = "__shardwright_skip_locked";
 
 /// Sets the savepoints for a LIMIT with SKIP LOCKED whose locks outlive it. Returns true if it set them.
 pub(super) fn prepare(
-    session: &mut Session,
+    branches: &mut Branches,
     route: &MergeRoute,
     flags: StatementFlags,
 ) -> Result<bool, ExecError> {
     let takes_some = flags.skips_locked && route.limit.rows.is_some() && route.groups.is_none();
-    let is_open = |shard: &ShardId| session.branches.iter().any(|b| b.shard == *shard && b.open);
+    let is_open = |shard: &ShardId| branches.iter().any(|b| b.shard == *shard && b.open);
     if !takes_some || !flags.changes_nothing || !route.shards.iter().all(is_open) {
         return Ok(false);
     }
     for shard in &route.shards {
-        session
-            .branches
+        branches
             .held(*shard)?
             .conn()?
             .plan_transaction_savepoint(SAVEPOINT);
@@ -35,14 +35,14 @@ pub(super) fn prepare(
 
 /// Releases the row locks on the shards whose count of result rows is zero.
 pub(super) async fn release(
-    session: &mut Session,
+    branches: &mut Branches,
     route: &MergeRoute,
     counts: &[u64],
 ) -> Result<(), ExecError> {
     for (shard, _) in route.shards.iter().zip(counts).filter(|(_, n)| **n == 0) {
-        let conn = session.branches.held(*shard)?.conn()?;
+        let conn = branches.held(*shard)?.conn()?;
         if let Err(e) = conn.rollback_to(SAVEPOINT).await {
-            return Err(session.branches.abort(e).await);
+            return Err(branches.abort(e).await);
         }
     }
     Ok(())

@@ -113,45 +113,45 @@ impl<C: ServerConns> Merge<'_, C> {
     /// Advances a stream to its next row, and decodes its keys.
     async fn advance(
         &mut self,
-        n: usize,
+        index: usize,
         layout: &RowLayout<'_>,
         order: &[ColumnReader],
         sink: &dyn RowSink,
         out: &Output<'_>,
     ) -> Result<(), Abort> {
-        self.taken.last = n;
-        let has_row = match self.streams.try_next_of(n, self.conns).await? {
+        self.taken.last = index;
+        let has_row = match self.streams.try_next_of(index, self.conns).await? {
             Some(has_row) => has_row,
             None => {
                 if out.flushing == Flushing::Early && out.writer.rows.get() > 0 {
                     out.writer.flush(self.io).await?;
                 }
-                let next = self.streams.next_of(n, self.conns);
+                let next = self.streams.next_of(index, self.conns);
                 cancellable(self.worker, self.io, self.info, next).await??
             }
         };
-        let limit = self.lock_limits.and_then(|limits| limits.get(n));
-        if !has_row && limit == Some(&self.taken.counts[n]) && !sink.has_enough() {
+        let limit = self.lock_limits.and_then(|limits| limits.get(index));
+        if !has_row && limit == Some(&self.taken.counts[index]) && !sink.has_enough() {
             return Err(Abort::Unproven);
         }
-        let stream = self.streams.get(n).1;
+        let stream = self.streams.get(index).1;
         let keys = order.iter().map(|k| k.value(&layout.shape, stream.row()));
-        self.taken.next[n] = has_row
+        self.taken.next[index] = has_row
             .then(|| keys.collect::<Result<_, _>>())
             .transpose()?;
         Ok(())
     }
 
     /// Counts a stream's current row as merged, and returns its keys.
-    fn take(&mut self, n: usize, layout: &RowLayout<'_>) -> Result<Vec<Value>, Abort> {
+    fn take(&mut self, index: usize, layout: &RowLayout<'_>) -> Result<Vec<Value>, Abort> {
         let taken = &mut self.taken;
-        let keys = taken.next[n].replace(Vec::new()).unwrap_or_default();
-        taken.counts[n] += 1;
-        taken.last = n;
+        let keys = taken.next[index].replace(Vec::new()).unwrap_or_default();
+        taken.counts[index] += 1;
+        taken.last = index;
         if self.lock_limits.is_some() {
-            let row = self.streams.get(n).1.row();
+            let row = self.streams.get(index).1.row();
             taken.keys.push(keys.clone());
-            taken.streams.push(n);
+            taken.streams.push(index);
             if let Some(at) = self.route.literals {
                 let cell = layout.shape.cell(row, layout.index_of(at))?;
                 taken.literals.push(cell.and_then(KeyLiterals::checked));

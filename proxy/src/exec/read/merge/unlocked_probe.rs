@@ -66,7 +66,7 @@ async fn merged(
     run: Run<'_>,
 ) -> Result<MergedRows, Abort> {
     let request = request(session, text, route, run);
-    let time = cross_shard_write::common_time(session).filter(|_| run.plan.flags.clock);
+    let time = cross_shard_write::common_time(&session.client).filter(|_| run.plan.flags.clock);
     let mut streams = Streams::default();
     let sent = async {
         for &shard in &route.shards {
