@@ -357,22 +357,22 @@ impl ServerConn {
         }
     }
 
-    /// Reads available data and passes it to `f` as one buffer, together with earlier unconsumed bytes. `f`
-    /// returns how many bytes it consumed. Prefix responses are removed first.
+    /// Reads available data and passes it to `consume` as one buffer, together with earlier unconsumed bytes.
+    /// `consume` returns how many bytes it consumed. Prefix responses are removed first.
     pub fn poll_read_with<R>(
         &mut self,
         cx: &mut Context<'_>,
-        f: impl FnOnce(&mut [u8]) -> (usize, R),
+        consume: impl FnOnce(&mut [u8]) -> (usize, R),
     ) -> Poll<Result<R, ShardError>> {
         if std::mem::take(&mut self.carry_is_unread) {
-            let (taken, r) = f(&mut self.carry);
+            let (taken, result) = consume(&mut self.carry);
             self.carry.drain(..taken);
-            return Poll::Ready(Ok(r));
+            return Poll::Ready(Ok(result));
         }
         with_scratch(|buf| {
             loop {
-                let n = match self.stream.poll_read(cx, buf) {
-                    Poll::Ready(Ok(n)) if n > 0 => n,
+                let count = match self.stream.poll_read(cx, buf) {
+                    Poll::Ready(Ok(count)) if count > 0 => count,
                     Poll::Ready(_) => return Poll::Ready(Err(self.lost())),
                     Poll::Pending => {
                         self.calls.iter_mut().for_each(CallTimer::on_pending);
@@ -380,24 +380,24 @@ impl ServerConn {
                     }
                 };
                 if !self.due.is_empty() {
-                    self.carry.extend_from_slice(&buf[..n]);
+                    self.carry.extend_from_slice(&buf[..count]);
                     self.take_due()?;
                     if self.carry.is_empty() || !self.due.is_empty() {
                         continue;
                     }
                 } else if self.carry.is_empty() {
-                    self.time_response(n);
-                    let (taken, r) = f(&mut buf[..n]);
-                    self.carry.extend_from_slice(&buf[taken..n]);
-                    return Poll::Ready(Ok(r));
+                    self.time_response(count);
+                    let (taken, result) = consume(&mut buf[..count]);
+                    self.carry.extend_from_slice(&buf[taken..count]);
+                    return Poll::Ready(Ok(result));
                 } else {
-                    self.carry.extend_from_slice(&buf[..n]);
+                    self.carry.extend_from_slice(&buf[..count]);
                 }
                 // The responses to prefixes arrive early, and say nothing about the request's time.
-                self.time_response(n);
-                let (taken, r) = f(&mut self.carry);
+                self.time_response(count);
+                let (taken, result) = consume(&mut self.carry);
                 self.carry.drain(..taken);
-                return Poll::Ready(Ok(r));
+                return Poll::Ready(Ok(result));
             }
         })
     }

@@ -102,8 +102,8 @@ impl GtidSet {
     /// Adds the transactions of `other`.
     pub fn extend(&mut self, other: &GtidSet) {
         for (origin, ranges) in &other.0 {
-            for range in ranges {
-                self.insert(origin.clone(), *range);
+            for &(first, last) in ranges {
+                self.insert(origin.clone(), first, last);
             }
         }
     }
@@ -133,7 +133,7 @@ impl GtidSet {
                 let in_domain =
                     |o: &Origin| matches!(o, Origin::MariaDb { domain: d, .. } if *d == domain);
                 self.0.retain(|origin, _| !in_domain(origin));
-                self.insert(Origin::MariaDb { domain, server }, (0, sequence));
+                self.insert(Origin::MariaDb { domain, server }, 0, sequence);
             }
             BinlogGtid::MySql { uuid, sequence } => {
                 let mut uuid = format!("{uuid:032x}");
@@ -141,7 +141,7 @@ impl GtidSet {
                 for at in [20, 16, 12, 8] {
                     uuid.insert(at, '-');
                 }
-                self.insert(Origin::MySql { uuid, tag }, (sequence, sequence));
+                self.insert(Origin::MySql { uuid, tag }, sequence, sequence);
             }
         }
     }
@@ -169,9 +169,9 @@ impl GtidSet {
         })
     }
 
-    fn insert(&mut self, origin: Origin, range: (u64, u64)) {
+    fn insert(&mut self, origin: Origin, first: u64, last: u64) {
         let ranges = self.0.entry(origin).or_default();
-        ranges.push(range);
+        ranges.push((first, last));
         ranges.sort_unstable();
         ranges.dedup_by(|next, kept| {
             let touches = next.0 <= kept.1.saturating_add(1);
@@ -188,8 +188,11 @@ impl GtidSet {
             let (server, sequence) = rest.split_once('-')?;
             let domain = domain.parse().ok()?;
             let server = server.parse().ok()?;
-            let range = (0, sequence.parse().ok()?);
-            self.insert(Origin::MariaDb { domain, server }, range);
+            self.insert(
+                Origin::MariaDb { domain, server },
+                0,
+                sequence.parse().ok()?,
+            );
             return Some(());
         };
         // Sets are embedded in SQL, so only these characters are accepted.
@@ -207,10 +210,11 @@ impl GtidSet {
                 continue;
             }
             let (first, last) = part.split_once('-').unwrap_or((part, part));
-            let range = Some((first.parse().ok()?, last.parse().ok()?)).filter(|(a, b)| a <= b)?;
+            let first: u64 = first.parse().ok()?;
+            let last = last.parse::<u64>().ok().filter(|last| first <= *last)?;
             let uuid = uuid.to_ascii_lowercase();
             let tag = tag.to_string();
-            self.insert(Origin::MySql { uuid, tag }, range);
+            self.insert(Origin::MySql { uuid, tag }, first, last);
         }
         Some(())
     }

@@ -229,7 +229,7 @@ impl Login {
                 stream: NetStream::Local(Box::new(adapted.stream.into())),
                 thread_id: adapted.thread_id,
                 version: adapted.version,
-                capabilities: class.capabilities(false),
+                capabilities: class.capabilities(),
                 tracks_all_variables: adapted.tracks_all_variables,
                 challenge: Challenge::default(),
                 open: OpenThread::new(self.shard.clone(), adapted.thread_id),
@@ -255,7 +255,8 @@ impl Login {
         let greeting = Greeting::decode(&first).map_err(|e| self.unreachable(e))?;
         // Register the thread before the server lists it under a proxy account.
         let open = OpenThread::new(self.shard.clone(), greeting.connection_id);
-        let capabilities = class.capabilities(self.tls.is_some()) & greeting.capabilities;
+        let tls = if self.tls.is_some() { CLIENT_SSL } else { 0 };
+        let capabilities = (class.capabilities() | tls) & greeting.capabilities;
         if self.tls.is_some() {
             self.start_tls(&mut wire, capabilities).await?;
         }

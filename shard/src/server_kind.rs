@@ -18,23 +18,30 @@ type Admitted = BTreeMap<String, (ServerDefaults, Instant)>;
 /// The server kind of the cluster, fixed by the first server that responded. Shared by all shards of a
 /// process.
 #[derive(Debug, Clone, Default)]
-pub struct ServerKind(Arc<OnceLock<bool>>, Arc<Mutex<Admitted>>, NameCase);
+pub struct ServerKind {
+    is_mariadb: Arc<OnceLock<bool>>,
+    admitted: Arc<Mutex<Admitted>>,
+    name_case: NameCase,
+}
 
 impl ServerKind {
     /// Returns a separate value for an external server, which does not affect the shards' kind. Its tables
     /// enter the same catalog, so lower_case_table_names must still match.
     pub fn for_external_server(&self) -> Self {
-        Self(Arc::default(), Arc::default(), self.2.clone())
+        Self {
+            name_case: self.name_case.clone(),
+            ..Self::default()
+        }
     }
 
     /// Returns the lower_case_table_names requirement for servers.
     pub fn name_case(&self) -> &NameCase {
-        &self.2
+        &self.name_case
     }
 
     /// Fails with the reason if `server` is of another kind. The first server fixes the kind.
     pub(crate) fn admit(&self, server: Flavor) -> Result<(), String> {
-        self.0.get_or_init(|| server.mariadb);
+        self.is_mariadb.get_or_init(|| server.mariadb);
         self.differs(server).map_or(Ok(()), Err)
     }
 
@@ -51,8 +58,8 @@ impl ServerKind {
             return Err(why);
         }
         let lower_case = defaults.has_lower_case_names();
-        self.2.note(shard, lower_case);
-        let differs = self.2.differs(lower_case);
+        self.name_case.note(shard, lower_case);
+        let differs = self.name_case.differs(lower_case);
         if let Some(why) = differs.or_else(|| difference(&all, shard, defaults)) {
             return Err(why);
         }
@@ -66,7 +73,7 @@ impl ServerKind {
     }
 
     fn admitted(&self) -> MutexGuard<'_, Admitted> {
-        let mut all = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.admitted.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, (_, checked)| checked.elapsed() < ADMISSION_TTL);
         all
     }
@@ -74,7 +81,7 @@ impl ServerKind {
     /// Describes the mismatch if `server` is of another kind.
     pub fn differs(&self, server: Flavor) -> Option<String> {
         let name = |mariadb: bool| if mariadb { "MariaDB" } else { "MySQL" };
-        let mariadb = *self.0.get()?;
+        let mariadb = *self.is_mariadb.get()?;
         (mariadb != server.mariadb).then(|| {
             format!(
                 "it is a {} server, but the other shards are {}: statements would behave differently across \

@@ -197,9 +197,9 @@ impl Commit {
                         self.provisional.retain(|other| other != shard);
                     }
                 }
-                self.roll_back(why, true)
+                self.roll_back(why, Some(self.coordinator.shard))
             }
-            (State::Confirming, Some(why)) => self.roll_back(why, true),
+            (State::Confirming, Some(why)) => self.roll_back(why, Some(self.coordinator.shard)),
             (State::OnePhase, _) => {
                 let writer = self.writers().next();
                 self.release(one_phase_verdict(writer, responses))
@@ -210,7 +210,7 @@ impl Commit {
                 let refused =
                     |(_, a): &(ShardId, BranchResponse)| matches!(a, BranchResponse::Refused(_));
                 if responses.iter().all(refused) {
-                    return self.roll_back(why, true);
+                    return self.roll_back(why, Some(self.coordinator.shard));
                 }
                 self.state = State::QueryingDecision(why);
                 CommitStep::QueryDecision
@@ -218,7 +218,7 @@ impl Commit {
             (State::QueryingDecision(why), _) => {
                 match responses.first().map(|(_, response)| response) {
                     Some(BranchResponse::Committed) => self.commit(),
-                    Some(BranchResponse::Aborted) => self.roll_back(why, false),
+                    Some(BranchResponse::Aborted) => self.roll_back(why, None),
                     _ => CommitStep::Done(CommitVerdict::InDoubt(why)),
                 }
             }
@@ -331,7 +331,7 @@ impl Commit {
         }
     }
 
-    fn roll_back(&mut self, why: String, include_coordinator: bool) -> CommitStep {
+    fn roll_back(&mut self, why: String, open_coordinator: Option<ShardId>) -> CommitStep {
         debug_assert!(
             !matches!(
                 self.state,
@@ -341,9 +341,7 @@ impl Commit {
         );
         self.state = State::RollingBack(why);
         let mut all = self.unfinished_participants();
-        if include_coordinator {
-            all.push(self.coordinator.shard);
-        }
+        all.extend(open_coordinator);
         CommitStep::RollBack(all)
     }
 
@@ -388,17 +386,12 @@ mod tests {
 
     fn begin() -> (Commit, CommitStep) {
         Commit::begin(
-            of(COORDINATOR, true),
-            vec![of(READ, false), of(WROTE, true)],
+            of(COORDINATOR, BranchWork::Wrote),
+            vec![of(READ, BranchWork::Read), of(WROTE, BranchWork::Wrote)],
         )
     }
 
-    fn of(shard: ShardId, wrote: bool) -> Branch {
-        let work = if wrote {
-            BranchWork::Wrote
-        } else {
-            BranchWork::Read
-        };
+    fn of(shard: ShardId, work: BranchWork) -> Branch {
         Branch {
             shard,
             work,
@@ -454,9 +447,9 @@ mod tests {
     fn provisional_commit_is_compensated_unless_it_was_refused() {
         let participant = Branch {
             preparation: Preparation::Provisional,
-            ..of(WROTE, true)
+            ..of(WROTE, BranchWork::Wrote)
         };
-        let (mut commit, _) = Commit::begin(of(COORDINATOR, true), vec![participant]);
+        let (mut commit, _) = Commit::begin(of(COORDINATOR, BranchWork::Wrote), vec![participant]);
         let refused = commit.clone().next(&[(WROTE, Refused("full".to_string()))]);
         assert_eq!(refused, CommitStep::RollBack(vec![WROTE, COORDINATOR]));
         assert_eq!(
@@ -492,13 +485,17 @@ mod tests {
     #[test]
     fn single_writer_commits_in_one_phase() {
         let why = || "gone".to_string();
-        for (coordinator, other) in [(true, false), (false, true), (false, false)] {
+        for (coordinator, other) in [
+            (BranchWork::Wrote, BranchWork::Read),
+            (BranchWork::Read, BranchWork::Wrote),
+            (BranchWork::Read, BranchWork::Read),
+        ] {
             let (commit, step) =
                 Commit::begin(of(COORDINATOR, coordinator), vec![of(WROTE, other)]);
             assert_eq!(step, CommitStep::CommitOnePhase(vec![WROTE, COORDINATOR]));
             let lost = commit.clone().next(&[(WROTE, lost()), (COORDINATOR, Done)]);
             let shard = WROTE;
-            let expected = if other {
+            let expected = if other == BranchWork::Wrote {
                 CommitVerdict::Unknown { shard, why: why() }
             } else {
                 CommitVerdict::Committed { late: vec![] }
@@ -507,7 +504,7 @@ mod tests {
             let refused = commit
                 .clone()
                 .next(&[(WROTE, Done), (COORDINATOR, Refused(why()))]);
-            let expected = if coordinator {
+            let expected = if coordinator == BranchWork::Wrote {
                 CommitVerdict::RolledBack(why())
             } else {
                 CommitVerdict::Committed { late: vec![] }

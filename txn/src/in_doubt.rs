@@ -1,11 +1,10 @@
 //! Lists in-doubt transaction branches with their coordinator's decision, and reports the status of a
 //! transaction.
 
-use crate::decision::Decision;
 use crate::{Gid, Xid, recovery_service};
 use catalog::{Catalog, ShardId};
 use futures_util::future::join_all;
-use shard::{ConnClass, HealthStatus, Login, ServerConn, ShardDirectory, ShardHandle};
+use shard::{ConnClass, Decision, HealthStatus, Login, ServerConn, ShardDirectory, ShardHandle};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -200,8 +199,7 @@ pub async fn coordinator_state(servers: &mut ShardConnections<'_>, gid: Gid) -> 
         return CoordinatorState::Unreachable(error.to_string());
     }
     match coordinator.decision(&gid.to_string()).await {
-        Ok(Some(true)) => CoordinatorState::Decided(Decision::Committed),
-        Ok(Some(false)) => CoordinatorState::Decided(Decision::Aborted),
+        Ok(Some(decision)) => CoordinatorState::Decided(decision),
         Ok(None) => CoordinatorState::Undecided,
         Err(why) => CoordinatorState::Unreachable(why.to_string()),
     }

@@ -17,7 +17,6 @@ pub mod commit_gate;
 mod config;
 pub mod cut;
 pub mod deadlock;
-pub mod decision;
 mod gid;
 pub mod in_doubt;
 pub mod key_updates;

@@ -4,13 +4,13 @@
 //! operator then decides, and all participants must be resolved the same way.
 
 use crate::Gid;
-use crate::decision::Decision;
 use crate::in_doubt::{
     BranchState, CoordinatorState, InDoubtBranch, ShardConnections, coordinator_state, list,
 };
 use crate::recovery_service::force_decision;
 use crate::undo::recovery::resolve;
 use errors::TransactionError;
+use shard::Decision;
 
 /// A validated request to resolve a transaction manually.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -180,11 +180,10 @@ async fn resolve_branch(
     decision: Decision,
 ) -> Result<bool, String> {
     let xid = branch.xid;
-    let commit = decision == Decision::Committed;
     match &branch.state {
         BranchState::Prepared => {
             let conn = servers.conn(xid.shard).await?;
-            let done = conn.end_prepared(&xid.to_string(), commit).await;
+            let done = conn.end_prepared(&xid.to_string(), decision).await;
             done.map_err(|e| e.to_string())
         }
         BranchState::Provisional { .. } => {

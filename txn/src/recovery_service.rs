@@ -3,7 +3,6 @@
 //! While nothing stays in doubt, one proxy scans for all ([`peers::SharedPoll`]).
 
 use crate::branch_tracker::BranchTracker;
-use crate::decision::Decision;
 use crate::orphans::{self, LocalCommits, SUSPECT_AFTER};
 use crate::undo::purge_queue::PurgeQueue;
 use crate::undo::recovery::{self, ProvisionalBranches};
@@ -14,7 +13,7 @@ use futures_util::future::join_all;
 use meta_client::MetaService;
 use peers::Peers;
 use peers::call::PollTask;
-use shard::{ConnClass, HealthStatus, ServerConn, ShardDirectory, ShardError};
+use shard::{ConnClass, Decision, HealthStatus, ServerConn, ShardDirectory, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -381,8 +380,7 @@ impl RecoveryService {
                         .await;
                     continue;
                 }
-                let commit = decision == Decision::Committed;
-                match conn.end_prepared(&xid.to_string(), commit).await {
+                match conn.end_prepared(&xid.to_string(), decision).await {
                     Ok(true) => {
                         self.state.recovered.fetch_add(1, Ordering::Relaxed);
                         let shard = catalog.shard_name(xid.shard);
@@ -497,16 +495,20 @@ impl RecoveryService {
             let Some(clock_s) = clocks.get(&shard) else {
                 return;
             };
-            for (before, is_commit, retention) in [
-                (committed, true, self.config.decision_retention()),
-                (before(ABORT_RETENTION), false, ABORT_RETENTION),
+            for (before, decision, retention) in [
+                (
+                    committed,
+                    Decision::Committed,
+                    self.config.decision_retention(),
+                ),
+                (before(ABORT_RETENTION), Decision::Aborted, ABORT_RETENTION),
             ] {
                 let before = before.to_string();
                 let decided_s = clock_s.saturating_sub(retention.as_secs());
                 let mut purged = Ok(u64::from(PURGE_BATCH_SIZE));
                 while matches!(purged, Ok(n) if n >= u64::from(PURGE_BATCH_SIZE)) {
                     purged = conn
-                        .forget_decisions(&before, (is_commit, decided_s), PURGE_BATCH_SIZE)
+                        .forget_decisions(&before, decision, decided_s, PURGE_BATCH_SIZE)
                         .await;
                 }
                 if let Err(error) = purged {
@@ -551,20 +553,16 @@ pub async fn force_decision(
     gid: Gid,
 ) -> Result<Decision, ShardError> {
     check_term(coordinator, gid)?;
-    Ok(
-        if coordinator.abort_unless_committed(&gid.to_string()).await? {
-            Decision::Committed
-        } else {
-            Decision::Aborted
-        },
-    )
+    coordinator.abort_unless_committed(&gid.to_string()).await
 }
 
 /// Commits a prepared branch of a committed transaction. Returns false while the branch is still attached to
 /// its original connection.
 pub async fn commit_prepared(conn: &mut ServerConn, xid: Xid) -> Result<bool, ShardError> {
     // The server returns the same error for a finished branch and for one that is still attached.
-    let is_ended = conn.end_prepared(&xid.to_string(), true).await?;
+    let is_ended = conn
+        .end_prepared(&xid.to_string(), Decision::Committed)
+        .await?;
     Ok(is_ended || !prepared(conn).await?.contains(&xid))
 }
 

@@ -6,10 +6,10 @@ mod model;
 
 use catalog::ShardId;
 use model::{Bug, Delivery, Mode, Random, Shards};
+use shard::Decision;
 use std::time::Duration;
 use txn::branch_tracker::BranchTracker;
 use txn::commit::{Branch, BranchResponse, BranchWork, Commit, CommitStep, CommitVerdict};
-use txn::decision::Decision;
 use txn::{Gid, Xid};
 
 const SHARDS: u32 = 4;

@@ -84,7 +84,9 @@ async fn inspect_hosts(
 ) -> Vec<Result<Inspection, String>> {
     let inspect = async |address| {
         let login = Logins::of(cluster).for_check(name, address, &servers.database)?;
-        check::inspect(&login, &servers.database, login.timeouts.connect).await
+        check::inspect(&login, &servers.database, login.timeouts.connect)
+            .await
+            .map_err(|error| error.to_string())
     };
     join_all(servers.hosts.iter().map(inspect)).await
 }

@@ -6,8 +6,8 @@ use admin_types::transaction::{
 };
 use catalog::{Catalog, Change, ChangeResult, Rejected};
 use meta_client::MetaError;
+use shard::Decision;
 use txn::Gid;
-use txn::decision::Decision;
 use txn::in_doubt;
 use txn::in_doubt::{InDoubtBranch, ShardConnections};
 use txn::manual_resolution::validate;

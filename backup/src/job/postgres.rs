@@ -50,7 +50,7 @@ async fn copy(
     let databases = cut.catalog.databases.keys().map(String::as_str);
     let mut child = crate::postgres::database(shard, &login)
         .dump(snapshot, databases)
-        .map_err(BackupError::Refused)?;
+        .map_err(|error| BackupError::Refused(error.to_string()))?;
     let mut output = child
         .stdout
         .take()

@@ -35,7 +35,7 @@ impl<'m> PostgresTarget<'m> {
         database
             .check_empty()
             .await
-            .map_err(|why| BackupError::Refused(why).on(&label))?;
+            .map_err(|why| BackupError::Refused(why.to_string()).on(&label))?;
         Ok(Self {
             label,
             database,

@@ -18,6 +18,7 @@ use router::parse::tokens::is_word;
 use router::plan::select::strategy::PlanChoice;
 use router::{Access, Plan, PlannedStatement};
 use shard::ShardError;
+use shard::commands::engine::TranslationOutcome;
 use sql::Statement;
 use wire::resultset::ResultSet;
 
@@ -113,8 +114,8 @@ async fn translation(
         .explain_translation(&String::from_utf8_lossy(text))
         .await
     {
-        Ok(Ok(sql)) => ("postgresql sql", sql),
-        Ok(Err(why)) => ("not translated", why),
+        Ok(TranslationOutcome::Translated(sql)) => ("postgresql sql", sql),
+        Ok(TranslationOutcome::Declined(why)) => ("not translated", why),
         Err(ShardError::Server { err, .. }) => {
             ("not translated", format!("as a whole: {}", err.message))
         }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 use txn::undo::driver::connect;
 use txn::undo::policy::{cascade_children, is_set_up_ahead};
-use txn::undo::provisional_deletes::{RowPresence, row_presence};
+use txn::undo::provisional_deletes::{PresenceScope, RowPresence, row_presence};
 use txn::undo::retention::trust_period;
 use txn::undo::setup::{
     UndoSetup, enable_undo_log, enable_undo_log_or_yield, is_undo_log_ready, row_bytes,
@@ -166,10 +166,9 @@ impl Worker {
         shard: ShardId,
         table: &TableName,
         condition: &str,
-        reads_table: bool,
+        scope: PresenceScope,
     ) -> Result<RowPresence, ShardError> {
-        let read =
-            async |conn: &mut ServerConn| row_presence(conn, table, condition, reads_table).await;
+        let read = async |conn: &mut ServerConn| row_presence(conn, table, condition, scope).await;
         self.with_undo_reader(shard, read).await
     }
 

@@ -113,7 +113,7 @@ impl PostgresAdapter {
             version: dialect.version.to_string(),
             tracks_all_variables: dialect.tracks_all_variables(),
         };
-        let responder = Responder::new(served, class.capabilities(false));
+        let responder = Responder::new(served, class.capabilities());
         let dialect = Dialect::new(dialect, catalog.lower_case_names);
         let session = Session::new(
             login,

@@ -96,9 +96,8 @@ enum State {
     Idle,
     /// The transaction consists of the running statement.
     Implicit,
-    /// A client's transaction, in which the running statement has sent nothing. With true, the savepoint of
-    /// the previous statement is still there.
-    Open(bool),
+    /// A client's transaction, in which the running statement has sent nothing.
+    Open { has_previous_savepoint: bool },
     /// A client's transaction, in which the running statement has its savepoint.
     Protected,
 }
@@ -131,7 +130,10 @@ impl Backend {
         &mut self,
         request: impl AsyncFnOnce(&Connection) -> Result<T, tokio_postgres::Error>,
     ) -> Outcome<T> {
-        let State::Open(has_previous) = self.state else {
+        let State::Open {
+            has_previous_savepoint: has_previous,
+        } = self.state
+        else {
             return Ok(request(&self.connection).await?);
         };
         let sql = if has_previous {
@@ -222,7 +224,9 @@ impl Backend {
     pub(crate) async fn begin(&mut self, sql: &str) -> Outcome {
         self.state = State::Implicit;
         self.run(sql).await?;
-        self.state = State::Open(false);
+        self.state = State::Open {
+            has_previous_savepoint: false,
+        };
         Ok(())
     }
 
@@ -232,7 +236,9 @@ impl Backend {
         let name = self
             .run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT pg_export_snapshot()")
             .await?;
-        self.state = State::Open(false);
+        self.state = State::Open {
+            has_previous_savepoint: false,
+        };
         Ok(name)
     }
 
@@ -247,13 +253,20 @@ impl Backend {
 
     /// Runs a statement on the client's savepoints, which must not be nested in that of a statement.
     pub(crate) async fn run_on_savepoints(&mut self, sql: &str) -> Outcome {
-        let has_own = matches!(self.state, State::Open(true) | State::Protected);
+        let has_own = matches!(
+            self.state,
+            State::Open {
+                has_previous_savepoint: true
+            } | State::Protected
+        );
         let release = if has_own { "RELEASE statement; " } else { "" };
         self.settings.take_if(|(_, is_undone)| *is_undone);
         // A failure ends the transaction.
         self.state = State::Implicit;
         self.run(&format!("{release}{sql}")).await?;
-        self.state = State::Open(false);
+        self.state = State::Open {
+            has_previous_savepoint: false,
+        };
         Ok(())
     }
 
@@ -280,8 +293,12 @@ impl Backend {
     pub(crate) async fn finish_statement(&mut self) -> Outcome {
         match self.state {
             State::Implicit => return self.end("COMMIT").await,
-            State::Protected => self.state = State::Open(true),
-            State::Idle | State::Open(_) => {}
+            State::Protected => {
+                self.state = State::Open {
+                    has_previous_savepoint: true,
+                }
+            }
+            State::Idle | State::Open { .. } => {}
         }
         Ok(())
     }
@@ -295,7 +312,9 @@ impl Backend {
             State::Protected => {
                 self.settings.take_if(|(_, is_undone)| *is_undone);
                 let undone = self.run("ROLLBACK TO statement").await;
-                self.state = State::Open(true);
+                self.state = State::Open {
+                    has_previous_savepoint: true,
+                };
                 // A late KILL can hit the rollback too.
                 if undone.is_err() {
                     self.end("ROLLBACK").await
@@ -303,7 +322,7 @@ impl Backend {
                     Ok(())
                 }
             }
-            State::Idle | State::Open(_) => Ok(()),
+            State::Idle | State::Open { .. } => Ok(()),
         }
     }
 }

@@ -90,11 +90,26 @@ pub struct Inspection {
     pub schemas: Vec<String>,
 }
 
+/// Why a server could not be inspected.
+#[derive(Debug, thiserror::Error)]
+pub enum InspectionError {
+    /// The login or a query has failed, with this message.
+    #[error("{0}")]
+    Failed(String),
+    /// The server has not responded within this time.
+    #[error("no response within {} ms", .0.as_millis())]
+    TimedOut(Duration),
+}
+
 /// Inspects `database` on the login's server within `limit`.
 ///
 /// # Errors
 /// The server cannot be reached, or refuses the login.
-pub async fn inspect(login: &Login, database: &str, limit: Duration) -> Result<Inspection, String> {
+pub async fn inspect(
+    login: &Login,
+    database: &str,
+    limit: Duration,
+) -> Result<Inspection, InspectionError> {
     let inspection = async {
         let connection = Connection::open(login, database, "shardwright")
             .await
@@ -132,8 +147,8 @@ pub async fn inspect(login: &Login, database: &str, limit: Duration) -> Result<I
             .collect();
         Ok(found)
     };
-    let late = |_| format!("no response within {} ms", limit.as_millis());
     tokio::time::timeout(limit, inspection)
         .await
-        .map_err(late)?
+        .map_err(|_| InspectionError::TimedOut(limit))?
+        .map_err(InspectionError::Failed)
 }

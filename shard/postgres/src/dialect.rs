@@ -19,6 +19,15 @@ use wire::command::prepare::Prepared;
 /// The size of an INSERT into a temporary table, well below the default max_allowed_packet.
 const INSERT_BYTES: usize = 1 << 20;
 
+/// When relayed rows are sent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RowDelivery {
+    /// Whenever the buffer is full.
+    Streamed,
+    /// After the statement, so that they can still be taken back.
+    Buffered,
+}
+
 /// The connection, and what has been changed on it temporarily.
 pub(crate) struct Dialect {
     conn: ServerConn,
@@ -141,7 +150,8 @@ impl Dialect {
     pub(crate) async fn read(
         &mut self,
         restore: &str,
-        (name, columns): (&TableName, &[PgColumn]),
+        name: &TableName,
+        columns: &[PgColumn],
     ) -> Outcome<Vec<(Option<usize>, PgRow)>> {
         let items = String::from_iter(
             columns
@@ -217,13 +227,13 @@ impl Dialect {
         Ok(prepared)
     }
 
-    /// Runs a client's statement and writes its rows. Unless it `streams`, they can still be taken back.
+    /// Runs a client's statement and writes its rows.
     pub(crate) async fn relay(
         &mut self,
         request: &Request<'_>,
         to: &mut Responder,
         status: u16,
-        streams: bool,
+        delivery: RowDelivery,
     ) -> Outcome<Reply> {
         let conn = self.session();
         match request.parameters {
@@ -246,7 +256,7 @@ impl Dialect {
             let rows = writer.insert(to.begin_rows(stream.columns(), status));
             while stream.next(conn).await? {
                 rows.row(&mut to.out, &mut to.seq, stream.row());
-                if streams {
+                if delivery == RowDelivery::Streamed {
                     to.flush_if_full().await?;
                 }
             }

@@ -3,7 +3,7 @@
 use catalog::TableName;
 use postgres_sql::names::{literal, quote, quote_table};
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use tokio::process::{Child, Command};
 
 /// The schemas of the proxies themselves.
@@ -24,22 +24,47 @@ pub struct PostgresDatabase {
     pub tls_ca: Option<PathBuf>,
 }
 
+/// Why a dump or a restore has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum PgDumpError {
+    /// The program with this name could not be started.
+    #[error("cannot run {0}: {1}; install postgresql-client of the server's version")]
+    Spawn(String, std::io::Error),
+    /// A program's output could not be read.
+    #[error(transparent)]
+    Output(std::io::Error),
+    /// A program has failed, with this message and status.
+    #[error("{0} ({1})")]
+    Exit(String, ExitStatus),
+    /// A restore would overwrite data.
+    #[error("the database {database} is not empty: it has the schema {schema}; use a new one")]
+    NotEmpty {
+        /// The target database.
+        database: String,
+        /// One of its schemas.
+        schema: String,
+    },
+}
+
 /// Waits for a program of [`PostgresDatabase`], and returns its output.
 ///
 /// # Errors
 /// The program has failed; the text is its own.
-pub async fn finish(child: Child) -> Result<String, String> {
-    let output = child.wait_with_output().await.map_err(|e| e.to_string())?;
+pub async fn finish(child: Child) -> Result<String, PgDumpError> {
+    let output = child
+        .wait_with_output()
+        .await
+        .map_err(PgDumpError::Output)?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_string();
     if output.status.success() {
         Ok(text(&output.stdout))
     } else {
-        Err(format!("{} ({})", text(&output.stderr), output.status))
+        Err(PgDumpError::Exit(text(&output.stderr), output.status))
     }
 }
 
 impl PostgresDatabase {
-    fn spawn(&self, program: &str, arguments: &[String]) -> Result<Child, String> {
+    fn spawn(&self, program: &str, arguments: &[String]) -> Result<Child, PgDumpError> {
         let mut command = Command::new(program);
         command
             .env("PGHOST", &self.address.0)
@@ -67,13 +92,11 @@ impl PostgresDatabase {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn();
-        child.map_err(|e| {
-            format!("cannot run {program}: {e}; install postgresql-client of the server's version")
-        })
+        child.map_err(|error| PgDumpError::Spawn(program.to_string(), error))
     }
 
     /// Runs statements in one transaction, and returns the values of the last one.
-    async fn run(&self, sql: &str) -> Result<String, String> {
+    async fn run(&self, sql: &str) -> Result<String, PgDumpError> {
         finish(self.spawn("psql", &["-XqAt".to_string(), format!("--command={sql}")])?).await
     }
 
@@ -82,7 +105,7 @@ impl PostgresDatabase {
         &self,
         snapshot: &str,
         databases: impl Iterator<Item = &'d str>,
-    ) -> Result<Child, String> {
+    ) -> Result<Child, PgDumpError> {
         let fixed = [
             "--format=custom",
             "--compress=0",
@@ -105,15 +128,15 @@ impl PostgresDatabase {
     }
 
     /// Checks that a restore would overwrite nothing but an unfinished restore.
-    pub async fn check_empty(&self) -> Result<(), String> {
+    pub async fn check_empty(&self) -> Result<(), PgDumpError> {
         let sql = "SELECT nspname FROM pg_namespace WHERE nspname NOT IN ('public', 'information_schema') \
                    AND nspname !~ '^pg_' AND to_regnamespace('shardwright_restore') IS NULL LIMIT 1";
         match &*self.run(sql).await? {
             "" => Ok(()),
-            schema => Err(format!(
-                "the database {} is not empty: it has the schema {schema}; use a new one",
-                self.name
-            )),
+            schema => Err(PgDumpError::NotEmpty {
+                database: self.name.clone(),
+                schema: schema.to_string(),
+            }),
         }
     }
 
@@ -121,7 +144,7 @@ impl PostgresDatabase {
     pub async fn begin_restore<'d>(
         &self,
         databases: impl Iterator<Item = &'d str>,
-    ) -> Result<Child, String> {
+    ) -> Result<Child, PgDumpError> {
         let schemas = Vec::from_iter(databases.chain(INTERNAL_SCHEMAS).map(quote)).join(", ");
         let clear = format!(
             "SET LOCAL ROLE shardwright_owner; CREATE SCHEMA IF NOT EXISTS shardwright_restore; DROP SCHEMA \
@@ -155,7 +178,7 @@ impl PostgresDatabase {
     }
 
     /// Gives a restored database to the cluster with this name, and protects it from further restores.
-    pub async fn end_restore(&self, cluster: &str) -> Result<(), String> {
+    pub async fn end_restore(&self, cluster: &str) -> Result<(), PgDumpError> {
         let sql = format!(
             "SET LOCAL ROLE shardwright_owner; DROP SCHEMA IF EXISTS shardwright_move CASCADE; \
              DELETE FROM shardwright_sys.reshard; UPDATE shardwright_sys.owner SET cluster = {}; \

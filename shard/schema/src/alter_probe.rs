@@ -53,7 +53,8 @@ pub async fn probe(
     user: &mut ServerConn,
     manager: &mut ServerConn,
     table: &Table,
-    (text, clauses): (&[u8], &AlterClauses),
+    text: &[u8],
+    clauses: &AlterClauses,
 ) -> Result<ProbeOutcome, ShardError> {
     let copy = copy_of(table);
     // A crash may have left one behind.

@@ -56,16 +56,16 @@ fn is_varying(c: &Column, varying: &str, suffix: &str) -> bool {
 }
 
 /// Returns true if each value is either stored unchanged in the other column or refused, in both directions.
-pub fn is_exact(a: &Column, b: &Column) -> bool {
-    let both = |is: &dyn Fn(&Column) -> bool| is(a) && is(b);
+pub fn is_exact(old: &Column, new: &Column) -> bool {
+    let both = |is: &dyn Fn(&Column) -> bool| is(old) && is(new);
     let is_base = |base: &str| both(&|c| c.base_type() == base);
-    a.data_type == b.data_type
+    old.data_type == new.data_type
         || both(&is_integer)
         || both(&|c| is_varying(c, "varchar", "text"))
         || both(&|c| is_varying(c, "varbinary", "blob"))
         || is_base("char")
         || is_base("enum")
-        || is_base("decimal") && TypeParts::of(a).second == TypeParts::of(b).second
+        || is_base("decimal") && TypeParts::of(old).second == TypeParts::of(new).second
 }
 
 /// Returns true if values also keep their bytes and compare as before.

@@ -96,53 +96,61 @@ pub fn widen_key_types(mut sharding: Sharding, table: &TableDefinition) -> Shard
     sharding
 }
 
-fn key_type(c: &Column) -> Result<KeyType, RuleObstacle> {
-    let column = c.name.clone();
-    if c.generated.is_some() {
-        return Err(RuleObstacle::Generated { column });
+fn key_type(column: &Column) -> Result<KeyType, RuleObstacle> {
+    let name = column.name.clone();
+    if column.generated.is_some() {
+        return Err(RuleObstacle::Generated { column: name });
     }
-    if let Some(clock) = c.on_update.clone() {
-        return Err(RuleObstacle::OnUpdate { column, clock });
+    if let Some(clock) = column.on_update.clone() {
+        return Err(RuleObstacle::OnUpdate {
+            column: name,
+            clock,
+        });
     }
-    let t = TypeParts::of(c);
-    if let Some((min, max)) = t.integer_bounds() {
+    let parts = TypeParts::of(column);
+    if let Some((min, max)) = parts.integer_bounds() {
         return Ok(KeyType::Integer { min, max });
     }
     let small = |n: Option<u32>| n.and_then(|n| u8::try_from(n).ok());
-    match (t.base, t.first) {
-        ("decimal", Some(_)) if !t.unsigned => match (small(t.first), small(t.second)) {
-            (Some(precision), Some(scale)) if precision <= DECIMAL_DIGITS_MAX => {
-                Ok(KeyType::Decimal { precision, scale })
+    match (parts.base, parts.first) {
+        ("decimal", Some(_)) if !parts.unsigned => {
+            match (small(parts.first), small(parts.second)) {
+                (Some(precision), Some(scale)) if precision <= DECIMAL_DIGITS_MAX => {
+                    Ok(KeyType::Decimal { precision, scale })
+                }
+                _ => Err(not_exact(column, parts.base)),
             }
-            _ => Err(not_exact(c, t.base)),
-        },
+        }
         ("date", _) => Ok(KeyType::Date),
         ("datetime", _) => Ok(KeyType::DateTime {
-            fsp: small(t.first).unwrap_or(0),
+            fsp: small(parts.first).unwrap_or(0),
         }),
         ("timestamp", _) => Ok(KeyType::Timestamp {
-            fsp: small(t.first).unwrap_or(0),
+            fsp: small(parts.first).unwrap_or(0),
         }),
         ("varbinary", Some(len)) => Ok(KeyType::Bytes { len }),
         ("binary", Some(len)) => Ok(KeyType::Binary { len }),
         ("uuid", _) => Ok(KeyType::Uuid),
         ("char" | "varchar", Some(chars)) => {
-            let collation = c.collation.clone();
+            let collation = column.collation.clone();
             // These character sets lack or remap ASCII characters, or have one code for two characters.
             let is_unsupported = matches!(charset_of(&collation), Some("swe7" | "sjis" | "cp932"));
             let Some(mut rule) = TextRule::of_collation(&collation).filter(|_| !is_unsupported)
             else {
-                return Err(RuleObstacle::Collation { column, collation });
+                return Err(RuleObstacle::Collation {
+                    column: name,
+                    collation,
+                });
             };
             // CHAR strips trailing spaces, regardless of the collation's pad attribute.
-            rule.pad_space |= t.base == "char";
+            rule.pad_space |= parts.base == "char";
             Ok(KeyType::Text {
                 rule,
                 collation,
                 chars,
             })
         }
-        (other, _) => Err(not_exact(c, other)),
+        (other, _) => Err(not_exact(column, other)),
     }
 }
 

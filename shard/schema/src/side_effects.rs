@@ -19,7 +19,7 @@ pub fn check(
     definition: &TableDefinition,
 ) -> Result<(), RuleObstacle> {
     let mut triggers = definition.triggers.iter();
-    triggers.try_for_each(|t| check_trigger((catalog, name), placement, definition, t))?;
+    triggers.try_for_each(|t| check_trigger(catalog, name, placement, definition, t))?;
     check_defaults(placement, definition)?;
     let Placement::Sharded(sharding) = placement else {
         return Ok(());
@@ -66,20 +66,21 @@ fn nondeterministic_call(expression: &str) -> Option<String> {
 /// Checks one trigger. On a sharded table it may use its own row, which is stored only once, and rows that
 /// are certainly on the same shard.
 pub fn check_trigger(
-    (catalog, name): (&Catalog, &TableName),
+    catalog: &Catalog,
+    name: &TableName,
     placement: &Placement,
     definition: &TableDefinition,
-    t: &Trigger,
+    checked: &Trigger,
 ) -> Result<(), RuleObstacle> {
-    let trigger = t.name.clone();
+    let trigger = checked.name.clone();
     let sharding = match placement {
         Placement::Sharded(sharding) => sharding,
         // Each copy of a row is written separately, and triggers are created and dropped one shard at a time.
         Placement::Reference => return Err(RuleObstacle::TriggerOnReference { trigger }),
         _ => return Ok(()),
     };
-    let Some(analysis) = &t.analysis else {
-        let event = t.event.clone();
+    let Some(analysis) = &checked.analysis else {
+        let event = checked.event.clone();
         return Err(RuleObstacle::Trigger { trigger, event });
     };
     let is_key = |c: &&String| {
@@ -88,8 +89,13 @@ pub fn check_trigger(
     if let Some(column) = analysis.sets.iter().find(is_key).cloned() {
         return Err(RuleObstacle::TriggerSetsKey { trigger, column });
     }
-    let own = (&**sharding, definition);
-    if let Err((table, why)) = check_colocated(catalog, &name.database, own, &analysis.statements) {
+    if let Err((table, why)) = check_colocated(
+        catalog,
+        &name.database,
+        sharding,
+        definition,
+        &analysis.statements,
+    ) {
         let table = table.to_string();
         return Err(RuleObstacle::TriggerBeyondShard {
             trigger,
@@ -97,7 +103,7 @@ pub fn check_trigger(
             why,
         });
     }
-    let is_id = |c: &&catalog::definition::Column| c.auto_increment && t.uses_id(&c.name);
+    let is_id = |c: &&catalog::definition::Column| c.auto_increment && checked.uses_id(&c.name);
     match definition.columns.iter().find(is_id) {
         Some(id) => Err(RuleObstacle::TriggerUsesId {
             trigger,

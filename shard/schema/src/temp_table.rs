@@ -5,7 +5,7 @@ mod view;
 
 pub use view::{ViewColumns, temp_table_for_view};
 
-use catalog::SameName;
+use catalog::{SameName, TableName};
 use sql::ident::{is_one_of, quote_name, quote_qualified};
 use sql::shown_table::{ShownTable, TableItem};
 use sql::{Flavor, Op, TokenKind};
@@ -33,7 +33,7 @@ pub struct TempTableDefinition {
 impl TempTableDefinition {
     /// Adds a DOUBLE column that is loaded last, and that `SELECT *` omits.
     pub fn add_invisible_double(&mut self, database: &str, table: &str, column: &str) {
-        let head = format!("{} (", quote_qualified(database, table));
+        let head = format!("{} (", quote_qualified(&table.database, &table.table));
         let longer = format!("{head}{} DOUBLE INVISIBLE, ", quote_name(column));
         self.create = self.create.replacen(&head, &longer, 1);
         self.columns.push(column.to_string());
@@ -69,7 +69,7 @@ impl<S: Into<String>> From<S> for UnsupportedDefinition {
 pub fn temp_table_for_table(
     create: &str,
     flavor: Flavor,
-    (database, table): (&str, &str),
+    table: &TableName,
     keeps: impl Fn(&str) -> bool,
     shows: impl Fn(&str) -> bool,
 ) -> Result<TempTableDefinition, UnsupportedDefinition> {
@@ -94,7 +94,7 @@ pub fn temp_table_for_table(
             .iter()
             .all(|part| part.column.as_ref().is_some_and(is_retained))
     });
-    let name = quote_qualified(database, table);
+    let name = quote_qualified(&table.database, &table.table);
     let options = checked_options(&shown)?;
     let create = |keys: &[&TableItem], engine: &str| {
         let columns = columns
@@ -283,8 +283,14 @@ mod tests {
 
     #[test]
     fn keys_and_collations_are_retained() {
-        let all = temp_table_for_table(CREATE, Flavor::default(), ("d", "t"), |_| true, |_| true)
-            .unwrap();
+        let all = temp_table_for_table(
+            CREATE,
+            Flavor::default(),
+            &TableName::new("d", "t"),
+            |_| true,
+            |_| true,
+        )
+        .unwrap();
         assert_eq!(all.columns, ["id", "a,b", "g", "j"]);
         assert_eq!(
             all.create,
@@ -302,7 +308,7 @@ mod tests {
         let some = temp_table_for_table(
             CREATE,
             Flavor::default(),
-            ("d", "t"),
+            &TableName::new("d", "t"),
             |c| c == "g",
             |_| true,
         )
@@ -310,8 +316,14 @@ mod tests {
         assert_eq!(some.columns, ["id", "g"]);
         assert!(some.create.contains("PRIMARY KEY") && !some.create.contains("UNIQUE"));
         let plain = CREATE.replace("PRIMARY KEY (`id`,`g`),", "");
-        let none = temp_table_for_table(&plain, Flavor::default(), ("d", "t"), |_| false, |_| true)
-            .unwrap();
+        let none = temp_table_for_table(
+            &plain,
+            Flavor::default(),
+            &TableName::new("d", "t"),
+            |_| false,
+            |_| true,
+        )
+        .unwrap();
         assert_eq!(none.columns, ["id"]);
         assert!(!none.create.contains("KEY"));
     }
@@ -320,18 +332,31 @@ mod tests {
     fn unsupported_tables_are_refused() {
         let lossy = "CREATE TABLE `t` (`a` varchar(3) CHARACTER SET sjis)";
         assert!(
-            temp_table_for_table(lossy, Flavor::default(), ("d", "t"), |_| true, |_| true).is_err()
+            temp_table_for_table(
+                lossy,
+                Flavor::default(),
+                &TableName::new("d", "t"),
+                |_| true,
+                |_| true
+            )
+            .is_err()
         );
         let versioned = "CREATE TABLE `t` (`a` int) ENGINE=InnoDB WITH SYSTEM VERSIONING";
         assert!(
-            temp_table_for_table(versioned, Flavor::default(), ("d", "t"), |_| true, |_| true)
-                .is_err()
+            temp_table_for_table(
+                versioned,
+                Flavor::default(),
+                &TableName::new("d", "t"),
+                |_| true,
+                |_| true
+            )
+            .is_err()
         );
         assert!(
             temp_table_for_table(
                 "CREATE VIEW `v` AS select 1",
                 Flavor::default(),
-                ("d", "v"),
+                &TableName::new("d", "v"),
                 |_| true,
                 |_| true
             )

@@ -12,7 +12,8 @@ impl ServerConn {
         &mut self,
         table: &TableName,
         columns: &[&str],
-        (number, above): (&str, u64),
+        number: &str,
+        above: u64,
     ) -> Result<bool, ShardError> {
         if columns.is_empty() {
             return Ok(false);
@@ -52,7 +53,7 @@ impl ServerConn {
     /// Plans fixing NOW() at `time` (Unix seconds), until a session next sets up the connection.
     pub fn plan_clock(&mut self, time: &str) {
         let sql = format!("SET timestamp = {time}");
-        self.plan(Section::Request, &sql, Effect::Clock(true));
+        self.plan(Section::Request, &sql, Effect::Clock { is_set: true });
     }
 
     /// Plans resetting the timestamp to the value in the connection's settings.
@@ -60,7 +61,7 @@ impl ServerConn {
         if self.clock_is_set() {
             let time = self.settings.get("timestamp").unwrap_or("DEFAULT");
             let sql = format!("SET timestamp = {time}");
-            self.plan(Section::Session, &sql, Effect::Clock(false));
+            self.plan(Section::Session, &sql, Effect::Clock { is_set: false });
         }
     }
 }

@@ -34,6 +34,17 @@ pub fn is_data_error(err: &ErrPacket) -> bool {
     matches!(&err.sqlstate[..2], b"22" | b"23" | b"01") || OTHERS.contains(&err.code)
 }
 
+/// The column to which an ALTER TABLE action gives a new definition.
+#[derive(Debug, Clone, Copy)]
+pub struct RedefinedColumn<'a> {
+    /// The column's table.
+    pub table: &'a Table,
+    /// The column's name.
+    pub name: &'a str,
+    /// True if the new definition may have AUTO_INCREMENT.
+    pub allows_auto_increment: bool,
+}
+
 /// A column as reported by SHOW FULL COLUMNS.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShownColumn {
@@ -55,12 +66,14 @@ impl ServerConn {
     /// afterwards.
     pub async fn redefined_column(
         &mut self,
-        (table, column, may_count): (&Table, &str, bool),
+        column: RedefinedColumn<'_>,
         action: &str,
-        (settings, database): (&Rc<Settings>, Option<&Rc<str>>),
+        settings: &Rc<Settings>,
+        database: Option<&Rc<str>>,
     ) -> Result<(ShownColumn, ShownColumn), ShardError> {
+        let table = column.table;
         let name = &table.name;
-        let old = self.shown_column(&name.quoted(), column).await?;
+        let old = self.shown_column(&name.quoted(), column.name).await?;
         let sql = format!(
             "SELECT TABLE_COLLATION FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} \
              AND TABLE_NAME = {}",
@@ -72,7 +85,9 @@ impl ServerConn {
         // The action may reference any column, and AUTO_INCREMENT needs a key.
         let columns = table.definition.columns.iter();
         let mut parts = Vec::from_iter(columns.map(|c| format!("{} INT", quote_name(&c.name))));
-        parts.extend(may_count.then(|| format!("KEY ({})", quote_name(column))));
+        if column.allows_auto_increment {
+            parts.push(format!("KEY ({})", quote_name(column.name)));
+        }
         // Servers may require or generate a primary key. An action that adds its own needs none here.
         let keys = &table.definition.unique_keys;
         let is_key = |word: &str| word.eq_ignore_ascii_case("KEY");
@@ -89,7 +104,7 @@ impl ServerConn {
         self.use_session(settings, database).await?;
         self.run(&format!("ALTER TABLE {copy} {action}")).await?;
         self.use_session(&Rc::default(), database).await?;
-        Ok((old, self.shown_column(&copy, column).await?))
+        Ok((old, self.shown_column(&copy, column.name).await?))
     }
 
     async fn shown_column(&mut self, table: &str, column: &str) -> Result<ShownColumn, ShardError> {

@@ -101,6 +101,15 @@ impl EngineCommand {
     }
 }
 
+/// Whether an adapter translates a statement.
+#[derive(Debug)]
+pub enum TranslationOutcome {
+    /// The statement runs as this SQL.
+    Translated(String),
+    /// The statement is not translated, for this reason.
+    Declined(String),
+}
+
 impl ServerConn {
     /// Runs `sql` if the server has MySQL's system tables, and otherwise the adapter's equivalent `command`.
     pub(crate) async fn run_system(
@@ -194,14 +203,14 @@ impl ServerConn {
     pub async fn explain_translation(
         &mut self,
         statement: &str,
-    ) -> Result<Result<String, String>, ShardError> {
+    ) -> Result<TranslationOutcome, ShardError> {
         let rows = self.run(&format!("EXPLAIN {statement}")).await?.text_rows();
         let mut row = rows.map_err(|e| self.broken(e))?.pop().unwrap_or_default();
         let text = row.pop().unwrap_or_default();
         Ok(if row.get(1).is_some_and(|kind| kind == "TRANSLATED") {
-            Ok(text)
+            TranslationOutcome::Translated(text)
         } else {
-            Err(text)
+            TranslationOutcome::Declined(text)
         })
     }
 

@@ -78,7 +78,8 @@ impl ServerConn {
         if let Err(e) = self.run_internal("SET ROLE NONE").await {
             return Err(self.broken(e));
         }
-        (self.role, self.needs_use) = (None, self.loses_privileges_with_role());
+        self.role = None;
+        self.needs_use = self.loses_privileges_with_role();
         let rows = response.map_or(Ok(Vec::new()), |a| a.text_rows());
         rows.map_err(|e| self.broken(e))
     }

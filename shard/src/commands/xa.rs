@@ -4,6 +4,7 @@ use super::transaction::TransactionKind;
 use super::undo_log::LIST_PROVISIONAL;
 use crate::commands::transaction::{Begin, NextTransaction};
 use crate::conn::{Effect, Section, ServerConn, ServerResponse};
+use crate::decision::Decision;
 use crate::error::ShardError;
 use catalog::Capability;
 use errors::number::{
@@ -136,7 +137,7 @@ impl ServerConn {
     /// atomically. If a decision already exists, nothing commits.
     pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
         self.unplan_all();
-        let decision = self.decision_statement(gid, "committed");
+        let decision = self.decision_statement(gid, Decision::Committed);
         if self.has(Capability::NativeSql) {
             self.plan_as_committer(Section::Request, &decision, None);
         } else {
@@ -146,14 +147,14 @@ impl ServerConn {
         self.flush().await
     }
 
-    /// Records an abort decision unless the coordinator has already decided. Returns true if the transaction
-    /// committed. Waits for an in-flight COMMIT.
-    pub async fn abort_unless_committed(&mut self, gid: &str) -> Result<bool, ShardError> {
+    /// Records an abort decision unless the coordinator has already decided. Returns the decision in effect.
+    /// Waits for an in-flight COMMIT.
+    pub async fn abort_unless_committed(&mut self, gid: &str) -> Result<Decision, ShardError> {
         match self
-            .run_internal_write(&self.decision_statement(gid, "aborted"))
+            .run_internal_write(&self.decision_statement(gid, Decision::Aborted))
             .await
         {
-            Ok(_) => Ok(false),
+            Ok(_) => Ok(Decision::Aborted),
             Err(ShardError::Server { err, .. }) if err.code == ER_DUP_ENTRY => {
                 let decided = self.decision(gid).await?;
                 if self.term.is_marked() {
@@ -166,11 +167,15 @@ impl ServerConn {
         }
     }
 
-    /// Reads the recorded decision on a transaction: true if committed, `None` if there is none.
-    pub async fn decision(&mut self, gid: &str) -> Result<Option<bool>, ShardError> {
+    /// Reads the recorded decision on a transaction; `None` if there is none.
+    pub async fn decision(&mut self, gid: &str) -> Result<Option<Decision>, ShardError> {
         let sql =
             format!("SELECT state = 'committed' FROM shardwright_sys.branch WHERE gid = X'{gid}'");
-        Ok(self.run_internal(&sql).await?.number().map(|n| n == 1))
+        let committed = self.run_internal(&sql).await?.number();
+        Ok(committed.map(|flag| match flag {
+            1 => Decision::Committed,
+            _ => Decision::Aborted,
+        }))
     }
 
     /// Lists all prepared XA branches on the server.
@@ -214,8 +219,15 @@ impl ServerConn {
 
     /// Commits or rolls back a prepared branch whose connection is gone. Returns false if its connection is
     /// still open or the branch has already been resolved.
-    pub async fn end_prepared(&mut self, xid: &str, commit: bool) -> Result<bool, ShardError> {
-        let verb = if commit { "COMMIT" } else { "ROLLBACK" };
+    pub async fn end_prepared(
+        &mut self,
+        xid: &str,
+        decision: Decision,
+    ) -> Result<bool, ShardError> {
+        let verb = match decision {
+            Decision::Committed => "COMMIT",
+            Decision::Aborted => "ROLLBACK",
+        };
         let ended = |err: &ErrPacket| match err.code {
             ER_XAER_NOTA => Some(false),
             // The branch was rolled back because it changed nothing.
@@ -262,10 +274,11 @@ impl ServerConn {
     pub async fn forget_decisions(
         &mut self,
         before: &str,
-        (committed, decided_s): (bool, u64),
+        decision: Decision,
+        decided_s: u64,
         max: u32,
     ) -> Result<u64, ShardError> {
-        let state = if committed { "committed" } else { "aborted" };
+        let state = decision.state();
         let sql = format!(
             "DELETE FROM shardwright_sys.branch WHERE gid < X'{before}' AND state = '{state}' \
              AND UNIX_TIMESTAMP(decided) < {decided_s} ORDER BY gid LIMIT {max}"
@@ -274,7 +287,8 @@ impl ServerConn {
         Ok(response.ok.map_or(0, |ok| ok.affected_rows))
     }
 
-    fn decision_statement(&self, gid: &str, state: &str) -> String {
+    fn decision_statement(&self, gid: &str, decision: Decision) -> String {
+        let state = decision.state();
         if !self.has(Capability::NativeSql) {
             // The adapter's own statement needs no privilege, and no session setting affects it.
             return format!("XA DECIDE '{gid}', '{state}'");

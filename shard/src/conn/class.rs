@@ -29,7 +29,7 @@ impl ConnClass {
 
     /// Returns the capability flags to request from a server. Multi-statement support is only for prefixes; a
     /// statement that contains a semicolon is never sent while it is on.
-    pub fn capabilities(self, tls: bool) -> u64 {
+    pub fn capabilities(self) -> u64 {
         let mut caps = CLIENT_MYSQL
             | CLIENT_LONG_FLAG
             | CLIENT_LOCAL_FILES
@@ -52,9 +52,6 @@ impl ConnClass {
         }
         if self.extended_metadata {
             caps |= MARIADB_CLIENT_EXTENDED_METADATA;
-        }
-        if tls {
-            caps |= CLIENT_SSL;
         }
         caps
     }

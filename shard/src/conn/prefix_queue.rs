@@ -19,8 +19,8 @@ pub(crate) enum Effect {
     PrivilegesLost,
     /// The active role changes.
     Role(Option<Rc<str>>),
-    /// The timestamp is fixed (true) or runs normally again (false).
-    Clock(bool),
+    /// The timestamp is fixed, or runs normally again.
+    Clock { is_set: bool },
     /// The transaction is the XA branch with this xid.
     Branch(Rc<str>),
     /// Changes are undo-logged under this transaction id.

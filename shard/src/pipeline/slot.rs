@@ -30,8 +30,10 @@ pub(super) enum SlotState {
     /// The response has been the next one expected for too long; the pipeline accepts no more requests.
     Stalled,
     Done(SlotEnd),
-    /// The connection broke; true if the reader had already received bytes.
-    Lost(bool),
+    /// The connection broke.
+    Lost {
+        is_partial: bool,
+    },
     /// The request was not sent, and will not be.
     Refused,
 }
@@ -59,8 +61,11 @@ pub enum SlotEvent {
     Part,
     /// The statement is blocking the pipeline; its response is still pending. Reported once.
     Stalled,
-    /// The connection broke, or another statement blocked it; true if part of the response had arrived.
-    Lost(bool),
+    /// The connection broke, or another statement blocked it.
+    Lost {
+        /// True if part of the response had arrived.
+        is_partial: bool,
+    },
     /// The pipeline could not get a connection.
     Refused(ShardError),
 }
@@ -84,12 +89,12 @@ impl ReplySlot {
     pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<SlotEvent> {
         match self.state.get() {
             SlotState::Done(end) => Poll::Ready(SlotEvent::Done(end)),
-            SlotState::Lost(partial) => Poll::Ready(SlotEvent::Lost(partial)),
+            SlotState::Lost { is_partial } => Poll::Ready(SlotEvent::Lost { is_partial }),
             SlotState::Refused => Poll::Ready(match self.refusal.borrow_mut().take() {
                 Some(error) => SlotEvent::Refused(error),
-                None => SlotEvent::Lost(false),
+                None => SlotEvent::Lost { is_partial: false },
             }),
-            SlotState::Idle => Poll::Ready(SlotEvent::Lost(false)),
+            SlotState::Idle => Poll::Ready(SlotEvent::Lost { is_partial: false }),
             SlotState::Waiting | SlotState::Stalled
                 if self.bytes.borrow().len() >= SLOT_BYTES_WAKE =>
             {
@@ -148,7 +153,9 @@ impl ReplySlot {
 
     /// Reports that the response will never arrive.
     pub(super) fn lose(&self) {
-        self.finish(SlotState::Lost(self.received.get() > 0));
+        self.finish(SlotState::Lost {
+            is_partial: self.received.get() > 0,
+        });
     }
 
     pub(super) fn refuse(&self, error: ShardError) {

@@ -3,7 +3,7 @@
 
 use super::connections::{IdleConns, ShardConns};
 use super::error::CutError;
-use super::in_doubt::{open_branches, remove_confirmed};
+use super::in_doubt::{Confirmation, open_branches, remove_confirmed};
 use super::membership::{CutMembers, ProxyMembership};
 use crate::recovery_service::random;
 use crate::{Gid, TransactionConfig};
@@ -215,11 +215,25 @@ impl CutCoordinator {
         round: &Rc<Round>,
     ) -> Result<BTreeSet<Gid>, CutError> {
         let mut open = open_branches(conns).await?;
-        remove_confirmed(&self.conns, conns, catalog, &mut open.provisional, true).await;
+        remove_confirmed(
+            &self.conns,
+            conns,
+            catalog,
+            &mut open.provisional,
+            Confirmation::Committed,
+        )
+        .await;
         self.stop_joining(scope, round);
         round.phase.send_replace(Phase::Held);
         round.readers.closed().await;
-        remove_confirmed(&self.conns, conns, catalog, &mut open.prepared, false).await;
+        remove_confirmed(
+            &self.conns,
+            conns,
+            catalog,
+            &mut open.prepared,
+            Confirmation::NotCommitted,
+        )
+        .await;
         Ok(&open.prepared | &open.provisional)
     }
 }

@@ -38,14 +38,22 @@ pub(super) async fn open_branches(conns: &mut ShardConns) -> Result<OpenBranches
     Ok(open)
 }
 
-/// Removes the transactions from `gids` of which the coordinator confirms that they have committed, or with
-/// `committed` false, that they have not. Those of an unavailable coordinator remain.
+/// What a coordinator confirms about a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Confirmation {
+    Committed,
+    /// Aborted, or still undecided.
+    NotCommitted,
+}
+
+/// Removes the transactions from `gids` for which the coordinator gives this confirmation. Those of an
+/// unavailable coordinator remain.
 pub(super) async fn remove_confirmed(
     idle: &IdleConns,
     conns: &mut ShardConns,
     catalog: &Catalog,
     gids: &mut BTreeSet<Gid>,
-    committed: bool,
+    confirmation: Confirmation,
 ) {
     let coordinators: BTreeSet<_> = gids.iter().map(Gid::coordinator).collect();
     let connecting = coordinators
@@ -60,7 +68,10 @@ pub(super) async fn remove_confirmed(
         let mut asked: Vec<Gid> = gids.iter().copied().filter(is_decided_here).collect();
         async move {
             let found = committed_among(conn, &asked).await.ok()?;
-            asked.retain(|gid| found.contains(gid) == committed);
+            asked.retain(|gid| match confirmation {
+                Confirmation::Committed => found.contains(gid),
+                Confirmation::NotCommitted => !found.contains(gid),
+            });
             Some(asked)
         }
     });

@@ -25,7 +25,11 @@ pub(super) enum RowEvent<'l> {
 }
 
 /// A table, and the change that a cascade makes to its rows.
-pub(super) type Reached<'l> = (&'l TableName, RowEvent<'l>);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Reached<'l> {
+    pub(super) table: &'l TableName,
+    pub(super) event: RowEvent<'l>,
+}
 
 impl RowEvent<'_> {
     /// Returns the change that `key` cascades to the row's children, or `None` for RESTRICT.
@@ -67,10 +71,10 @@ impl CascadeGraph {
     /// Returns the foreign keys that the server checks or cascades when rows of the table change this way.
     pub(super) fn keys_to<'l>(
         &'l self,
-        (table, event): Reached<'l>,
+        reached: Reached<'l>,
     ) -> impl Iterator<Item = (&'l TableName, &'l ForeignKey)> {
         let all = self.keys();
-        all.filter(move |(_, key)| key.table == *table && event.concerns(key))
+        all.filter(move |(_, key)| key.table == *reached.table && reached.event.concerns(key))
     }
 
     /// Returns the change that `key` cascades to `child`, if those rows or rows further down the cascade are
@@ -81,7 +85,10 @@ impl CascadeGraph {
         child: &'l TableName,
         key: &'l ForeignKey,
     ) -> Option<Reached<'l>> {
-        let first = (child, event.by(key)?);
+        let first = Reached {
+            table: child,
+            event: event.by(key)?,
+        };
         let mut found = vec![first];
         let mut next = 0;
         while let Some(reached) = found.get(next).copied() {
@@ -89,7 +96,10 @@ impl CascadeGraph {
                 if *child == self.table {
                     return Some(first);
                 }
-                let further = reached.1.by(key).map(|event| (child, event));
+                let further = reached.event.by(key).map(|event| Reached {
+                    table: child,
+                    event,
+                });
                 found.extend(further.filter(|f| !found.contains(f)));
             }
             next += 1;

@@ -88,14 +88,18 @@ impl<'l> Walk<'l> {
             )
         };
         let lineage = self.lineage;
+        let deleted = Reached {
+            table: self.from,
+            event: RowEvent::Deleted,
+        };
         let mut paths = String::new();
         if event == "delete" {
-            for (reached, keys) in self.onward((self.from, RowEvent::Deleted)) {
+            for (reached, keys) in self.onward(deleted) {
                 paths += &apart(self.descend(reached, &keys, 1)?);
             }
             return Ok(paths);
         }
-        for (child, key) in lineage.keys_to((self.from, RowEvent::Deleted)) {
+        for (child, key) in lineage.keys_to(deleted) {
             let reached = lineage.leads_on(RowEvent::Changed(&key.referred), child, key);
             let definition = lineage.definitions.get(self.from);
             let referred = definition.and_then(|d| LockedKey::of(d, &key.referred));
@@ -113,7 +117,7 @@ impl<'l> Walk<'l> {
     fn onward(&self, from: Reached<'l>) -> BTreeMap<Reached<'l>, Vec<&'l ForeignKey>> {
         let mut onward: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (child, key) in self.lineage.keys_to(from) {
-            if let Some(reached) = self.lineage.leads_on(from.1, child, key) {
+            if let Some(reached) = self.lineage.leads_on(from.event, child, key) {
                 onward.entry(reached).or_default().push(key);
             }
         }
@@ -143,7 +147,8 @@ impl<'l> Walk<'l> {
         let mut selects = Vec::new();
         for key in keys {
             locks += &self.lock_parent(key, &above);
-            let children = self.children(reached.0, key, &above) + &self.not_itself(reached, key);
+            let children =
+                self.children(reached.table, key, &above) + &self.not_itself(reached, key);
             selects.push(format!(
                 "(SELECT {columns} {children} {ALL_ROWS} LOCK IN SHARE MODE)"
             ));
@@ -170,7 +175,7 @@ impl<'l> Walk<'l> {
         }
         let table = &lineage.table;
         for (_, key) in lineage.keys_to(reached).filter(|(t, _)| *t == table) {
-            let parent = lineage.definitions.get(reached.0);
+            let parent = lineage.definitions.get(reached.table);
             let Some(referred) = parent.and_then(|parent| LockedKey::of(parent, &key.referred))
             else {
                 continue;
@@ -187,11 +192,11 @@ impl<'l> Walk<'l> {
 
     /// SQL condition that excludes rows which reference themselves. Roots often do, and their trees would be
     /// walked again at each level.
-    fn not_itself(&self, (table, event): Reached<'_>, key: &ForeignKey) -> String {
-        let definition = self.lineage.definitions.get(table);
+    fn not_itself(&self, reached: Reached<'_>, key: &ForeignKey) -> String {
+        let definition = self.lineage.definitions.get(reached.table);
         let mut unique = definition.into_iter().flat_map(|d| &d.unique_keys);
         let is_unique = unique.any(|k| k.partial.is_empty() && k.columns == key.referred);
-        if key.table != *table || event != RowEvent::Deleted || !is_unique {
+        if key.table != *reached.table || reached.event != RowEvent::Deleted || !is_unique {
             return String::new();
         }
         let same = |(c, r): (&String, &String)| {
@@ -208,15 +213,20 @@ impl<'l> Walk<'l> {
         if indexes.contains(&"PRIMARY") {
             return String::new();
         }
-        let values = (&key.referred[..], &key.referred[..]);
-        let by = |index| lock(&self.rows(&key.table, Some(index), values, row));
+        let by =
+            |index| lock(&self.rows(&key.table, Some(index), &key.referred, &key.referred, row));
         indexes.into_iter().map(by).collect()
     }
 
     fn children(&mut self, child: &'l TableName, key: &ForeignKey, row: &str) -> String {
         let indexes = self.lineage.indexes_of(child, &key.columns);
-        let values = (&key.columns[..], &key.referred[..]);
-        self.rows(child, indexes.first().copied(), values, row)
+        self.rows(
+            child,
+            indexes.first().copied(),
+            &key.columns,
+            &key.referred,
+            row,
+        )
     }
 
     /// FROM and WHERE clauses for the rows whose `columns` equal the `values` of `row`. The index is forced,
@@ -225,7 +235,8 @@ impl<'l> Walk<'l> {
         &mut self,
         table: &'l TableName,
         index: Option<&str>,
-        (columns, values): (&[String], &[String]),
+        columns: &[String],
+        values: &[String],
         row: &str,
     ) -> String {
         self.read.insert(table);

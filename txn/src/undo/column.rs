@@ -49,20 +49,20 @@ pub(super) fn log_definition(column: &Column) -> String {
     format!("{name} {data_type}{collation} NULL DEFAULT NULL")
 }
 
-/// SQL condition: the column has bit-identical values in rows `a` and `b`. Plain equality treats 'a' as 'A',
+/// SQL condition: the column has bit-identical values in two rows. Plain equality treats 'a' as 'A',
 /// and -0 as 0.
-pub(super) fn same(column: &Column, a: &str, b: &str) -> String {
+pub(super) fn same(column: &Column, left: &str, right: &str) -> String {
     let name = quote_name(&column.name);
-    let a = format!("{a}.{name}");
-    let b = format!("{b}.{name}");
-    let as_type = |t: &str| format!("CAST({a} AS {t}) <=> CAST({b} AS {t})");
+    let left = format!("{left}.{name}");
+    let right = format!("{right}.{name}");
+    let as_type = |t: &str| format!("CAST({left} AS {t}) <=> CAST({right} AS {t})");
     match column.base_type() {
-        t if EXACT_TYPES.contains(&t) => format!("{a} <=> {b}"),
-        "float" | "double" => format!("({a} <=> {b} AND {})", as_type("BINARY")),
+        t if EXACT_TYPES.contains(&t) => format!("{left} <=> {right}"),
+        "float" | "double" => format!("({left} <=> {right} AND {})", as_type("BINARY")),
         _ if is_logged_as_string(column) => as_type("BINARY"),
         // Compare by number: an invalid ENUM value reads as the empty string. CAST would not do that for
         // a variable.
-        "enum" | "set" | "bit" => format!("{a} | 0 <=> {b} | 0"),
+        "enum" | "set" | "bit" => format!("{left} | 0 <=> {right} | 0"),
         _ => as_type("BINARY"),
     }
 }

@@ -347,7 +347,7 @@ impl Compensation {
         match first.change {
             Change::Delete => {
                 let sql = table.reinsert_deleted(&self.gid, &seqs);
-                self.apply(Reversal::new(sql, count, false))
+                self.apply(Reversal::new(sql, count))
             }
             change => {
                 let sql = table.inspect(&self.gid, change, &seqs);
@@ -400,7 +400,8 @@ impl Compensation {
             self.record_reverted(count);
             return self.advance();
         };
-        let reversal = Reversal::new(sql, count, first.contains(&Restore::Delta));
+        let mut reversal = Reversal::new(sql, count);
+        reversal.by_delta = first.contains(&Restore::Delta);
         match (change, conflicts, referring) {
             (Change::Insert, ConflictPolicy::Block, Some(sql)) => {
                 self.run(Phase::CheckChildren(reversal), sql)

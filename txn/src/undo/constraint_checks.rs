@@ -51,11 +51,11 @@ pub(super) struct Reversal {
 
 impl Reversal {
     /// Creates a reversal with all checks enabled.
-    pub(super) fn new(sql: String, count: usize, by_delta: bool) -> Reversal {
+    pub(super) fn new(sql: String, count: usize) -> Reversal {
         Reversal {
             sql,
             count,
-            by_delta,
+            by_delta: false,
             without_keys: false,
             without_values: false,
         }

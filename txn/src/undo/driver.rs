@@ -11,7 +11,7 @@ use super::{
     UndoTable,
 };
 use catalog::TableName;
-use shard::{ConnClass, Login, ServerConn, ShardError};
+use shard::{ConnClass, Decision, Login, ServerConn, ShardError};
 use sql::literal::{hex_bytes, quote_string};
 use std::rc::Rc;
 
@@ -91,14 +91,14 @@ pub async fn undo(
     conflicts: ConflictPolicy,
 ) -> Result<UndoOutcome, ShardError> {
     // Make writers that wait for the global row locks abort, or a queue of them could starve the undo.
-    lock_records::signal_outcome(conn, UNDONE, (&[gid], &[])).await?;
+    lock_records::signal_outcome(conn, UNDONE, &[gid], &[]).await?;
     let (mut attempt, step) = Compensation::begin(gid, tables, conflicts);
     let outcome = match advance(conn, &mut attempt, step).await? {
         Some(outcome) => outcome,
         None => commit(conn, &mut attempt).await?,
     };
     // Ignore errors: the outcome is final, and a failed connection releases the signal anyway.
-    let _ = lock_records::signal_outcome(conn, UNDONE, (&[], &[gid])).await;
+    let _ = lock_records::signal_outcome(conn, UNDONE, &[], &[gid]).await;
     Ok(outcome)
 }
 
@@ -121,10 +121,10 @@ async fn is_decided(conn: &mut ServerConn, gid: &[u8; 16]) -> Result<bool, Shard
 pub(crate) async fn decide(
     conn: &mut ServerConn,
     gid: &[u8; 16],
-    commit: bool,
+    decision: Decision,
 ) -> Result<(), ShardError> {
     let gid = hex_bytes(gid);
-    let state = if commit { "committed" } else { "aborted" };
+    let state = decision.state();
     let sql = format!("INSERT IGNORE INTO {DECISIONS} (gid, state) VALUES ({gid}, '{state}')");
     conn.run(&sql).await.map(drop)
 }
@@ -200,7 +200,7 @@ impl UndoConnection {
         let Ok(tables) = self.tables_of(&gid).await? else {
             return Ok(None);
         };
-        lock_records::signal_outcome(&mut self.conn, UNDONE, (&[gid], &[])).await?;
+        lock_records::signal_outcome(&mut self.conn, UNDONE, &[gid], &[]).await?;
         let (mut attempt, step) = Compensation::begin(gid, tables, ConflictPolicy::Block);
         let ended = advance(&mut self.conn, &mut attempt, step).await?;
         let conn = self.conn;

@@ -31,7 +31,8 @@ pub(super) fn signal_name(signal: &str, gid: &str) -> String {
 pub(super) async fn signal_outcome(
     conn: &mut ServerConn,
     signal: &str,
-    (raise, release): (&[[u8; 16]], &[[u8; 16]]),
+    raise: &[[u8; 16]],
+    release: &[[u8; 16]],
 ) -> Result<(), ShardError> {
     // Use literal names: the server takes longer to parse the functions than to take the lock.
     let name =
@@ -75,7 +76,7 @@ pub(super) async fn signal_and_remove(
     conn: &mut ServerConn,
     gids: &[[u8; 16]],
 ) -> Result<(), ShardError> {
-    signal_outcome(conn, COMMITTED, (gids, &[])).await?;
+    signal_outcome(conn, COMMITTED, gids, &[]).await?;
     if !remove(conn, gids).await?.is_empty() {
         tokio::time::sleep(SIGNAL_LATENCY).await;
         match remove_new_parents(conn, gids).await {
@@ -84,7 +85,7 @@ pub(super) async fn signal_and_remove(
             other => other?,
         }
     }
-    signal_outcome(conn, COMMITTED, (&[], gids)).await
+    signal_outcome(conn, COMMITTED, &[], gids).await
 }
 
 /// Deletes the lock records of new parents, waiting for their locks. Writers delete other records themselves

@@ -18,18 +18,26 @@ pub enum RowPresence {
     InDoubt,
 }
 
-/// Searches the undo log of `table` and, if `reads_table`, the table in the same snapshot, so that a row
-/// cannot slip from one to the other. `conn` must come from [`super::driver::connect`]. A table without an
-/// undo log is not read at all.
+/// Where [`row_presence`] searches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PresenceScope {
+    /// Only the undo log.
+    UndoLog,
+    /// Also the table, in the same snapshot, so that a row cannot slip from one to the other.
+    UndoLogAndTable,
+}
+
+/// Searches for rows of `table`. `conn` must come from [`super::driver::connect`]. A table without an undo
+/// log is not read at all.
 pub async fn row_presence(
     conn: &mut ServerConn,
     table: &TableName,
     condition: &str,
-    reads_table: bool,
+    scope: PresenceScope,
 ) -> Result<RowPresence, ShardError> {
     let log = undo_table(table);
     let committed = signal_name(COMMITTED, "undo_gid");
-    let in_table = if reads_table {
+    let in_table = if scope == PresenceScope::UndoLogAndTable {
         format!(
             "EXISTS (SELECT 1 FROM {} WHERE {condition})",
             table.quoted()

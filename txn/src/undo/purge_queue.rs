@@ -185,13 +185,14 @@ impl PurgeQueue {
             }
             let handles = shards.all();
             let mut all_swept = handles.values().all(|handle| !handle.health.is_down());
-            let flushes = self.flush_is_wanted.swap(false, Ordering::Relaxed);
+            let scope = SweepScope {
+                purges_undo_tables: is_due,
+                flushes_tables: self.flush_is_wanted.swap(false, Ordering::Relaxed),
+            };
             let sweeps = handles
                 .iter()
                 .filter(|(_, h)| h.login.has(Capability::UndoLog) && !h.health.is_down())
-                .map(|(name, h)| async move {
-                    (name, sweep(h.privileged_login(), is_due, flushes).await)
-                });
+                .map(|(name, h)| async move { (name, sweep(h.privileged_login(), scope).await) });
             let mut sweeps = stream::iter(sweeps).buffer_unordered(CONCURRENT_SWEEPS_MAX);
             while let Some((name, found)) = sweeps.next().await {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
@@ -275,9 +276,10 @@ impl<'a> Purger<'a> {
             self.queue.has_work.notified().await;
             let new = std::mem::take(&mut *locked(&self.queue.new));
             let releasable = self.releasable.take();
-            let gids = (&new.gids[..], &releasable[..]);
+            let raise = &new.gids[..];
+            let release = &releasable[..];
             let give = async |c: &mut ServerConn| {
-                lock_records::signal_outcome(c, lock_records::COMMITTED, gids).await
+                lock_records::signal_outcome(c, lock_records::COMMITTED, raise, release).await
             };
             // Retry once: the server may have just closed the idle connection.
             if self.with_conn(&mut conn, give).await.is_none() {
@@ -375,6 +377,13 @@ async fn purge(
     left
 }
 
+/// What a sweep does besides removing abandoned lock records.
+#[derive(Clone, Copy)]
+struct SweepScope {
+    purges_undo_tables: bool,
+    flushes_tables: bool,
+}
+
 /// What a sweep has found on a shard.
 enum Swept {
     NoUndoLog,
@@ -382,10 +391,12 @@ enum Swept {
     AbandonedLocks,
 }
 
-async fn sweep(login: &Login, purge_undo_tables: bool, flushes: bool) -> Result<Swept, ShardError> {
+async fn sweep(login: &Login, scope: SweepScope) -> Result<Swept, ShardError> {
     let mut conn = connect(login).await?;
     // Without a table list, the statement waits for no transaction.
-    if flushes && let Err(error) = conn.run("FLUSH LOCAL TABLES").await {
+    if scope.flushes_tables
+        && let Err(error) = conn.run("FLUSH LOCAL TABLES").await
+    {
         tracing::warn!(%error, "cannot close a table with a broken trigger; run FLUSH TABLES on the shard");
     }
     if !has_undo_tables(&mut conn).await? {
@@ -393,7 +404,7 @@ async fn sweep(login: &Login, purge_undo_tables: bool, flushes: bool) -> Result<
     }
     conn.require_writable().await?;
     let had_locks = lock_records::sweep(&mut conn).await?;
-    if purge_undo_tables {
+    if scope.purges_undo_tables {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
         driver::purge_abandoned(&mut conn, before.bytes()).await?;

@@ -2,10 +2,9 @@
 
 use super::driver::{self, PendingUndo, UndoConnection};
 use super::{ConflictPolicy, UndoOutcome};
-use crate::decision::Decision;
 use crate::{Gid, Xid};
 use catalog::{Capability, ShardId};
-use shard::{Login, ServerConn, ShardError};
+use shard::{Decision, Login, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use supervisor::Backoff;
@@ -193,7 +192,7 @@ pub(crate) async fn resolve(
     let gid = gid.bytes();
     let commit = decision == Decision::Committed;
     let mut conn = driver::connect(login).await?;
-    driver::decide(&mut conn, &gid, commit).await?;
+    driver::decide(&mut conn, &gid, decision).await?;
     let mut retries = Backoff::fixed(RETRY_INTERVAL).within(RELEASE_TIMEOUT);
     loop {
         let ended = if commit {

@@ -2,9 +2,9 @@
 //! `tests/it/distributed_txn/atomic/server_assumptions.rs`; no test runs the same steps on both.
 
 use catalog::ShardId;
+use shard::Decision;
 use std::collections::{BTreeMap, BTreeSet};
 use txn::commit::{BranchResponse, Preparation};
-use txn::decision::Decision;
 use txn::{Gid, Xid};
 
 /// A seeded, reproducible random generator.

@@ -305,8 +305,14 @@ impl DdlExecutor<'_> {
             let mut manager = self.connect_for_definitions(shard).await?;
             // SQL from the client runs only with the user's own privileges.
             let mut user = self.connect_for_ddl(&self.ddl_login(shard)?).await?;
-            let statement = (request.run.text, request.clauses);
-            probe(&mut user, &mut manager, request.table, statement).await
+            probe(
+                &mut user,
+                &mut manager,
+                request.table,
+                request.run.text,
+                request.clauses,
+            )
+            .await
         };
         let outcome = self.cancellable(trial).await;
         if outcome.is_err() {

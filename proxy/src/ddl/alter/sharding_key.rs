@@ -8,7 +8,7 @@ use catalog::{KeyColumn, KeyType, ShardId, Table};
 use router::parse::tokens::is_word;
 use router::plan::ddl::alter::{check_not_used_by_triggers, replaces_key_column};
 use schema::key::altered_key_type;
-use shard::commands::ddl_validation::ShownColumn;
+use shard::commands::ddl_validation::{RedefinedColumn, ShownColumn};
 use shard::{ServerConn, ShardError};
 use sql::TokenRange;
 use sql::ddl::AlterAction;
@@ -47,8 +47,12 @@ impl DdlExecutor<'_> {
                     let Some(key) = sharding.key_index(column).map(|n| &sharding.key[n]) else {
                         continue;
                     };
-                    let is_integer = matches!(key.kind, KeyType::Integer { .. });
-                    let query = self.redefined((table, &key.name, is_integer), *tokens, run);
+                    let column = RedefinedColumn {
+                        table,
+                        name: &key.name,
+                        allows_auto_increment: matches!(key.kind, KeyType::Integer { .. }),
+                    };
+                    let query = self.redefined(column, *tokens, run);
                     let kind = query
                         .await?
                         .and_then(|(old, new)| altered_key_type(key, &old, &new));
@@ -67,15 +71,15 @@ impl DdlExecutor<'_> {
         Ok(false)
     }
 
-    /// Returns a column's definition before and after the ALTER action in `tokens`. The flag in `column`
-    /// allows it to be AUTO_INCREMENT. Returns `None` if no server can be queried.
+    /// Returns a column's definition before and after the ALTER action in `tokens`. Returns `None` if no
+    /// server can be queried.
     pub(crate) async fn redefined(
         &self,
-        column: (&Table, &str, bool),
+        column: RedefinedColumn<'_>,
         tokens: TokenRange,
         run: Run<'_>,
     ) -> Result<Option<(ShownColumn, ShownColumn)>, ExecError> {
-        let shards = column.0.sharding().map_or(&[][..], |s| s.shards());
+        let shards = column.table.sharding().map_or(&[][..], |s| s.shards());
         // This would wait for the session's own locks.
         let Some(&shard) = shards.first().filter(|_| !self.is_under_locks()) else {
             return Ok(None);
@@ -87,7 +91,7 @@ impl DdlExecutor<'_> {
     async fn redefined_on(
         &self,
         shard: ShardId,
-        column: (&Table, &str, bool),
+        column: RedefinedColumn<'_>,
         tokens: TokenRange,
         run: Run<'_>,
     ) -> Result<(ShownColumn, ShownColumn), ShardError> {
@@ -99,11 +103,14 @@ impl DdlExecutor<'_> {
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
         let action = excerpt(run.text, &run.lexed.tokens, tokens);
-        let session = (
-            &self.client.settings.plain,
-            self.client.database.on_servers(),
-        );
-        conn.redefined_column(column, &String::from_utf8_lossy(&action), session)
-            .await
+        let settings = &self.client.settings.plain;
+        let database = self.client.database.on_servers();
+        conn.redefined_column(
+            column,
+            &String::from_utf8_lossy(&action),
+            settings,
+            database,
+        )
+        .await
     }
 }

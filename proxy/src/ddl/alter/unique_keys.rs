@@ -12,6 +12,7 @@ use errors::number::{
     ER_PARSE_ERROR, ER_UNKNOWN_CHARACTER_SET, ER_UNKNOWN_COLLATION, ER_UNKNOWN_DATA_TYPE,
 };
 use schema::global_index::alter::{Alteration, added_keys, unenforceable_keys};
+use shard::commands::ddl_validation::RedefinedColumn;
 use sql::cursor::Cursor;
 use sql::ddl::AlterAction;
 
@@ -57,10 +58,12 @@ impl DdlExecutor<'_> {
             if let AlterAction::Redefined { column, tokens } = action
                 && keys.indexed_keys().any(|key| key.has(column))
             {
-                match self
-                    .redefined((table, column, change.makes_id(column)), *tokens, run)
-                    .await
-                {
+                let target = RedefinedColumn {
+                    table,
+                    name: column,
+                    allows_auto_increment: change.makes_id(column),
+                };
+                match self.redefined(target, *tokens, run).await {
                     Ok(found) => redefined.extend(found.map(|(_, new)| (column.as_str(), new))),
                     // The action may be valid only on the real table.
                     Err(ExecError::Server(err)) if !MALFORMED_CODES.contains(&err.code) => {}

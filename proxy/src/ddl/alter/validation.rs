@@ -12,7 +12,7 @@ use errors::DdlError;
 use futures_util::future::join_all;
 use router::parse::tokens::is_word;
 use router::plan::ddl::validation::for_validation_table;
-use shard::commands::ddl_validation::is_data_error;
+use shard::commands::ddl_validation::{RedefinedColumn, is_data_error};
 use shard::{ServerConn, ShardError};
 use sql::ddl::{AlterAction, ForeignKeyClause};
 use sql::{Op, Token, TokenKind};
@@ -117,8 +117,13 @@ impl DdlExecutor<'_> {
             AlterAction::Redefined { column: c, tokens } if c.is_name(column) => Some(*tokens),
             _ => None,
         });
+        let target = RedefinedColumn {
+            table,
+            name: column,
+            allows_auto_increment: true,
+        };
         if let (Some(tokens), None) = (redefining.next(), redefining.next())
-            && let Some((old, new)) = self.redefined((table, column, true), tokens, run).await?
+            && let Some((old, new)) = self.redefined(target, tokens, run).await?
             && schema::key::preserves_integer_range(&old, &new)
         {
             return Ok(());

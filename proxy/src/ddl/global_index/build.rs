@@ -14,7 +14,7 @@ use errors::number::{ER_DROP_INDEX_FK, ER_ERROR_ON_RENAME, ER_WRONG_AUTO_KEY};
 use errors::{Cause, DdlError, ErrorClass, RuleObstacle, WriteError};
 use rebalance::global_index::{IndexError, backfill};
 use router::plan::ddl::text::alter_table;
-use schema::global_index::alter::drop_key_clause;
+use schema::global_index::alter::{demote_key_clauses, drop_key_clause};
 use shard::ShardError;
 use std::sync::Arc;
 
@@ -257,10 +257,10 @@ impl DdlExecutor<'_> {
             .iter()
             .filter(|k| keys.contains(&k.name))
         {
-            let sql = |keeps_index| alter_table(&name.quoted(), &drop_key_clause(key, keeps_index));
-            match conn.run(&sql(false)).await {
+            let sql = |clauses: String| alter_table(&name.quoted(), &clauses);
+            match conn.run(&sql(drop_key_clause(key))).await {
                 Err(ShardError::Server { err, .. }) if INDEX_NEEDED_CODES.contains(&err.code) => {
-                    conn.run(&sql(true)).await?
+                    conn.run(&sql(demote_key_clauses(key))).await?
                 }
                 dropped => dropped?,
             };

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use supervisor::Backoff;
 use tokio::time::Instant;
-use txn::undo::provisional_deletes::{RowPresence, row_presence};
+use txn::undo::provisional_deletes::{PresenceScope, RowPresence, row_presence};
 
 /// The errors of a statement that has waited for a row lock or a global row lock.
 const LOCK_CODES: [u16; 3] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_QUERY_INTERRUPTED];
@@ -346,7 +346,7 @@ impl DdlExecutor<'_> {
             let mut conn = self.connect_for_rows(shard).await?;
             let name = &table.name;
             let locking = async || {
-                rows::has_rows(&mut conn, name, &condition, true)
+                rows::has_rows(&mut conn, name, &condition, rows::RowRead::Locking)
                     .await
                     .map(Some)
             };
@@ -367,12 +367,13 @@ impl DdlExecutor<'_> {
         table: &TableName,
         condition: &str,
     ) -> Result<bool, ExecError> {
-        let search = async || match row_presence(conn, table, condition, false).await? {
-            RowPresence::InDoubt => Ok(None),
-            _ => rows::has_rows(conn, table, condition, false)
-                .await
-                .map(Some),
-        };
+        let search =
+            async || match row_presence(conn, table, condition, PresenceScope::UndoLog).await? {
+                RowPresence::InDoubt => Ok(None),
+                _ => rows::has_rows(conn, table, condition, rows::RowRead::Snapshot)
+                    .await
+                    .map(Some),
+            };
         self.retry_on_locks(search).await
     }
 
@@ -387,7 +388,7 @@ impl DdlExecutor<'_> {
             for (shard, condition) in conditions(&table, &plan.task.change) {
                 let mut conn = self.connect_for_rows(shard).await?;
                 let search = async || {
-                    rows::has_rows(&mut conn, &table.name, &condition, false)
+                    rows::has_rows(&mut conn, &table.name, &condition, rows::RowRead::Snapshot)
                         .await
                         .map(Some)
                 };

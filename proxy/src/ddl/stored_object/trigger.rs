@@ -101,8 +101,13 @@ fn validate(
     }
     let flavor = session.worker.flavor.get();
     let read = trigger::read(name, head.event.clone(), &body, flavor, mode);
-    let of = (&**run.catalog, &table.name);
-    let checked = side_effects::check_trigger(of, &table.placement, &table.definition, &read);
+    let checked = side_effects::check_trigger(
+        run.catalog,
+        &table.name,
+        &table.placement,
+        &table.definition,
+        &read,
+    );
     let checked = checked.and_then(|()| global_index::check_trigger(run.catalog, table, &read));
     checked.map_err(|why| {
         let table = table.name.to_string();

@@ -218,11 +218,11 @@ async fn submit(
             SlotEvent::Refused(e) if e.is_exhaustion() => return Err(e.into()),
             SlotEvent::Refused(_) => return Ok(None),
             // Nothing was received, so the read can be retried on another connection.
-            SlotEvent::Lost(false) => {
+            SlotEvent::Lost { is_partial: false } => {
                 count(&session.worker.shared.metrics.retries);
                 return Ok(None);
             }
-            SlotEvent::Lost(true) => return Err(ExecError::Gone),
+            SlotEvent::Lost { is_partial: true } => return Err(ExecError::Gone),
         }
     }
 }
@@ -312,7 +312,7 @@ async fn prepared_id(
     }
     loop {
         match next_slot_event(session).await? {
-            SlotEvent::Lost(_) | SlotEvent::Refused(_) => return Ok(None),
+            SlotEvent::Lost { .. } | SlotEvent::Refused(_) => return Ok(None),
             SlotEvent::Part => session.slot.drained(),
             SlotEvent::Stalled => {}
             SlotEvent::Done(end) => {

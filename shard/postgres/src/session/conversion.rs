@@ -146,7 +146,7 @@ impl Session {
             conditions.extend(conn.warnings().await?);
             conditions.truncate(CONDITIONS_MAX);
         }
-        self.dialect.read(restore, (&name, from_ref(after))).await
+        self.dialect.read(restore, &name, from_ref(after)).await
     }
 
     async fn add_column(&mut self, table: &PgTable, column: &PgColumn) -> Outcome {

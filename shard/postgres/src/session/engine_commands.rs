@@ -1,6 +1,7 @@
 //! KILL, and the proxy's internal requests for which MySQL has its own system tables.
 
 use super::Session;
+use super::statement::Writers;
 use crate::check::STATUS;
 use crate::failure::{Failure, Outcome, unsupported};
 use crate::responder::Reply;
@@ -131,7 +132,7 @@ impl Session {
                 self.backend
                     .configure(&self.variables.for_server(WRITERS_WAIT_S, 0))
                     .await?;
-                self.await_writers(&name(database, table), true)
+                self.await_writers(&name(database, table), Writers::All)
                     .await
                     .map(none)?
             }

@@ -4,6 +4,7 @@
 use super::Session;
 use super::write_back::Target;
 use crate::backend::Sql;
+use crate::dialect::RowDelivery;
 use crate::failure::{Failure, Outcome, unsupported};
 use crate::plans::Plan;
 use crate::request::Request;
@@ -94,7 +95,7 @@ impl Session {
             }
         };
         if targets.is_empty() {
-            return self.evaluate(request, true).await;
+            return self.evaluate(request, RowDelivery::Streamed).await;
         }
         let mark = self.responder.mark();
         let done = self
@@ -128,12 +129,12 @@ impl Session {
     pub(super) async fn evaluate(
         &mut self,
         request: &Request<'_>,
-        streams: bool,
+        delivery: RowDelivery,
     ) -> Outcome<Reply> {
         let status = self.status();
         let reply = self
             .dialect
-            .relay(request, &mut self.responder, status, streams)
+            .relay(request, &mut self.responder, status, delivery)
             .await?;
         let has_warnings = matches!(&reply, Reply::Ok(ok) if ok.warnings > 0)
             || matches!(&reply, Reply::Rows(_, end) if end.warnings > 0);

@@ -4,6 +4,7 @@
 use super::Session;
 use super::definitions::{is_internal, no_such_table};
 use super::gathered::Attempt;
+use crate::dialect::RowDelivery;
 use crate::failure::{Failure, Outcome, unsupported};
 use crate::plans::{self, Plan, PlanContext};
 use crate::request::Request;
@@ -36,7 +37,14 @@ const DATA_VERBS: [&str; 9] = [
     "SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "DO",
 ];
 
-fn has_word(c: Cursor<'_>, word: &str) -> bool {
+/// Which of a table's writers to wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Writers {
+    Prepared,
+    All,
+}
+
+pub(super) fn has_word(c: Cursor<'_>, word: &str) -> bool {
     (0..c.rest().len()).any(|n| c.is_word_at(n, word))
 }
 
@@ -190,7 +198,7 @@ impl Session {
         let status = self.status();
         let reply = self
             .dialect
-            .relay(request, &mut self.responder, status, true)
+            .relay(request, &mut self.responder, status, RowDelivery::Streamed)
             .await?;
         if matches!(&reply, Reply::Ok(ok) if ok.warnings > 0)
             || matches!(&reply, Reply::Rows(_, end) if end.warnings > 0)
@@ -407,13 +415,7 @@ impl Session {
         plan: &Plan,
         rows: Option<&SimpleRows>,
     ) -> Outcome<Reply> {
-        let is_own = self.is_manager() || plan.tables.iter().all(|table| is_internal(&table.name));
-        let c = Cursor::new(execution.text, execution.tokens, execution.settings.mode);
-        self.admit(
-            plan.is_write || plan.takes_locks && has_word(c, "UPDATE"),
-            plan.takes_locks,
-            is_own,
-        )?;
+        self.admit(plan, execution)?;
         self.conditions = Some(Vec::new());
         let mark = self.responder.mark();
         let was_open = self.backend.is_in_transaction();
@@ -425,12 +427,8 @@ impl Session {
                 Ok((translation, encoder)) => (translation, encoder.as_ref()),
                 Err(why) => break why.clone(),
             };
-            let done = self.run_translated(
-                request,
-                execution,
-                (translation, encoder),
-                (rows, &mut attempt),
-            );
+            let done =
+                self.run_translated(request, execution, translation, encoder, rows, &mut attempt);
             let failure = match done.await {
                 Err(failure)
                     if failure.needs_dialect()
@@ -501,18 +499,19 @@ impl Session {
             let is_indexed =
                 |t: &catalog::Table| !plan.is_write && !t.options.global_indexes.is_empty();
             if known.is_some_and(|t| t.placement == Placement::Reference || is_indexed(t)) {
-                self.await_writers(&table.name, false).await?;
+                self.await_writers(&table.name, Writers::Prepared).await?;
             }
         }
         Ok(())
     }
 
-    /// Waits for the table's prepared writers, and with `is_any` for its other ones.
+    /// Waits for transactions that have changed the table.
     pub(super) async fn await_writers(
         &mut self,
         table: &catalog::TableName,
-        is_any: bool,
+        writers: Writers,
     ) -> Outcome {
+        let is_any = writers == Writers::All;
         let sql = format!(
             "SELECT shardwright_sys.await_writers({}, {is_any})",
             literal(&quote_table(table))

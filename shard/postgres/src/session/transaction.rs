@@ -1,11 +1,15 @@
 //! Transactions, savepoints and XA branches. A branch is a prepared transaction in PostgreSQL.
 
 use super::Session;
+use super::definitions::is_internal;
+use super::statement::has_word;
 use crate::backend::Sql;
 use crate::failure::{Failure, Outcome, unsupported};
+use crate::plans::Plan;
 use crate::responder::Reply;
 use catalog::TableName;
 use errors::PostgresError;
+use postgres_sql::argument::Invocation;
 use postgres_sql::names::{literal, quote, quote_table};
 use shard::Isolation;
 use sql::cursor::Cursor;
@@ -72,12 +76,11 @@ impl Session {
     }
 
     /// Checks that a statement on tables may run now, and has the outcome that it has on a MySQL server.
-    pub(super) fn admit(
-        &mut self,
-        is_write: bool,
-        takes_locks: bool,
-        is_internal: bool,
-    ) -> Outcome {
+    pub(super) fn admit(&mut self, plan: &Plan, execution: &Invocation<'_>) -> Outcome {
+        let cursor = Cursor::new(execution.text, execution.tokens, execution.settings.mode);
+        let is_write = plan.is_write || plan.takes_locks && has_word(cursor, "UPDATE");
+        let is_exempt =
+            self.is_manager() || plan.tables.iter().all(|table| is_internal(&table.name));
         let is_open = self.backend.is_in_transaction();
         let own = if is_open {
             self.transaction.current
@@ -89,10 +92,10 @@ impl Session {
         }
         let is_exact = match own.isolation.unwrap_or(self.variables.isolation) {
             Isolation::ReadUncommitted | Isolation::ReadCommitted => true,
-            Isolation::RepeatableRead => !takes_locks,
-            Isolation::Serializable => !takes_locks && !is_open,
+            Isolation::RepeatableRead => !plan.takes_locks,
+            Isolation::Serializable => !plan.takes_locks && !is_open,
         };
-        if !is_exact && !is_internal {
+        if !is_exact && !is_exempt {
             return Err(PostgresError::PostgresIsolation {
                 shard: self.login.shard.to_string(),
             }

@@ -41,8 +41,10 @@ impl Session {
         &mut self,
         request: &Request<'_>,
         execution: &Invocation<'_>,
-        (translation, encoder): (&PgTranslation, Option<&RowEncoder>),
-        (rows, attempt): (Option<&SimpleRows>, &mut Attempt),
+        translation: &PgTranslation,
+        encoder: Option<&RowEncoder>,
+        rows: Option<&SimpleRows>,
+        attempt: &mut Attempt,
     ) -> Outcome<Reply> {
         let parameters = |query: &PgQuery| query.parameters(execution).map_err(Failure::Declined);
         match (translation, encoder, rows) {

@@ -8,6 +8,7 @@ use super::Session;
 use super::gathered::{Attempt, decode};
 use super::translated::next_id;
 use crate::backend::Sql;
+use crate::dialect::RowDelivery;
 use crate::failure::{Outcome, unsupported};
 use crate::request::Request;
 use crate::responder::Reply;
@@ -172,7 +173,8 @@ impl Session {
                 continue;
             }
             self.backend.run("SAVEPOINT changes").await?;
-            match self.apply(&targets, &changes, fruitless % 2 == 1).await {
+            let is_reversed = fruitless % 2 == 1;
+            match self.apply(&targets, &changes, is_reversed).await {
                 Err(taken) if taken.is(&SqlState::UNIQUE_VIOLATION) => {
                     self.backend.run("ROLLBACK TO changes").await?
                 }
@@ -235,13 +237,13 @@ impl Session {
                 )
                 .await?;
         }
-        let reply = self.evaluate(request, false).await?;
+        let reply = self.evaluate(request, RowDelivery::Buffered).await?;
         let mut changes = Vec::new();
         for target in targets {
             changes.push(
                 target.changes(
                     self.dialect
-                        .read(restore, (&target.table.name, &target.table.columns))
+                        .read(restore, &target.table.name, &target.table.columns)
                         .await?,
                 ),
             );

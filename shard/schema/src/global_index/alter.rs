@@ -231,17 +231,21 @@ pub fn added_keys(before: &TableDefinition, after: &TableDefinition) -> Vec<Stri
     if rest == *before { added } else { Vec::new() }
 }
 
-/// Returns the ALTER TABLE clause that drops a unique key. With `keeps_index`, a plain index replaces it, for
-/// a foreign key or an AUTO_INCREMENT column that needs one.
-pub fn drop_key_clause(key: &UniqueKey, keeps_index: bool) -> String {
-    let drop = if key.name.is_name("PRIMARY") {
+/// Returns the ALTER TABLE clause that drops a unique key.
+pub fn drop_key_clause(key: &UniqueKey) -> String {
+    if key.name.is_name("PRIMARY") {
         "DROP PRIMARY KEY".to_string()
     } else {
         format!("DROP KEY {}", quote_name(&key.name))
-    };
-    if keeps_index {
-        format!("{drop}, ADD KEY ({})", quote_names(&key.columns))
-    } else {
-        drop
     }
+}
+
+/// Returns the ALTER TABLE clauses that replace a unique key by a plain index, for a foreign key or an
+/// AUTO_INCREMENT column that needs one.
+pub fn demote_key_clauses(key: &UniqueKey) -> String {
+    format!(
+        "{}, ADD KEY ({})",
+        drop_key_clause(key),
+        quote_names(&key.columns)
+    )
 }

@@ -27,7 +27,7 @@ pub fn check_trigger(
     let used = used.filter_map(|s| catalog.table(&table.name.database, &s.table));
     for target in [table].into_iter().chain(used.map(|t| &**t)) {
         for key in target.indexed_keys() {
-            let why = trigger_obstacle((&table.name, trigger), &target.name, key);
+            let why = trigger_obstacle(&table.name, trigger, &target.name, key);
             why.map_or(Ok(()), |why| Err(unindexable(key, why)))?;
         }
     }
@@ -54,7 +54,9 @@ pub fn check_key(catalog: &Catalog, table: &Table, key: &UniqueKey) -> Result<()
     } else {
         columns()
             .find_map(column_obstacle)
-            .or_else(|| triggers.find_map(|t| trigger_obstacle(t, &table.name, key)))
+            .or_else(|| {
+                triggers.find_map(|(of, trigger)| trigger_obstacle(of, trigger, &table.name, key))
+            })
             .or_else(|| foreign_keys.find_map(|f| cascade_obstacle(catalog, table, f, key)))
     };
     why.map_or(Ok(()), |why| Err(unindexable(key, why)))
@@ -105,7 +107,8 @@ fn string_bytes(column: &Column) -> u32 {
 
 /// Describes how a trigger on table `of` writes values of `key`, a key of table `target`.
 fn trigger_obstacle(
-    (of, trigger): (&TableName, &Trigger),
+    of: &TableName,
+    trigger: &Trigger,
     target: &TableName,
     key: &UniqueKey,
 ) -> Option<String> {

@@ -42,7 +42,9 @@ async fn first_column(conn: &mut ServerConn, sql: &str) -> Result<Vec<String>, S
 /// Reads a column of an `information_schema` table for one table.
 async fn describe(
     conn: &mut ServerConn,
-    (column, from, condition): (&str, &str, &str),
+    column: &str,
+    from: &str,
+    condition: &str,
     table: &TableName,
 ) -> Result<Vec<String>, ShardError> {
     let [database, table] = [&table.database, &table.table].map(|name| quote_string(name));
@@ -60,7 +62,9 @@ pub async fn native_partitions(
 ) -> Result<Vec<String>, ShardError> {
     describe(
         conn,
-        ("PARTITION_NAME", "PARTITIONS", "PARTITION_NAME IS NOT NULL"),
+        "PARTITION_NAME",
+        "PARTITIONS",
+        "PARTITION_NAME IS NOT NULL",
         table,
     )
     .await
@@ -73,7 +77,9 @@ pub async fn is_system_versioned(
 ) -> Result<bool, ShardError> {
     let found = describe(
         conn,
-        ("1", "TABLES", "TABLE_TYPE = 'SYSTEM VERSIONED'"),
+        "1",
+        "TABLES",
+        "TABLE_TYPE = 'SYSTEM VERSIONED'",
         table,
     )
     .await?;
@@ -86,15 +92,27 @@ pub async fn utc_time(conn: &mut ServerConn) -> Result<Option<DateTime>, ShardEr
     Ok(found.first().and_then(|text| DateTime::parse(text)))
 }
 
-/// Returns true if a row satisfies `condition`. With `locks`, waits for the writers of such rows.
+/// How a search reads rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowRead {
+    /// Sees the committed rows, without waiting.
+    Snapshot,
+    /// Waits for the writers of the rows.
+    Locking,
+}
+
+/// Returns true if a row satisfies `condition`.
 pub async fn has_rows(
     conn: &mut ServerConn,
     table: &TableName,
     condition: &str,
-    locks: bool,
+    read: RowRead,
 ) -> Result<bool, ShardError> {
     let table = table.quoted();
-    let lock = if locks { " LOCK IN SHARE MODE" } else { "" };
+    let lock = match read {
+        RowRead::Snapshot => "",
+        RowRead::Locking => " LOCK IN SHARE MODE",
+    };
     let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1{lock}");
     Ok(!first_column(conn, &sql).await?.is_empty())
 }
@@ -117,12 +135,8 @@ impl ChunkedDelete {
         table: &Table,
         condition: &str,
     ) -> Result<Self, ShardError> {
-        let leading = (
-            "COLUMN_NAME",
-            "STATISTICS",
-            "SEQ_IN_INDEX = 1 AND SUB_PART IS NULL",
-        );
-        let leading = describe(conn, leading, &table.name).await?;
+        let is_leading = "SEQ_IN_INDEX = 1 AND SUB_PART IS NULL";
+        let leading = describe(conn, "COLUMN_NAME", "STATISTICS", is_leading, &table.name).await?;
         let first = table.sharding().and_then(|s| s.key.first());
         let is_indexed = first.is_some_and(|key| leading.iter().any(|c| c.is_name(&key.name)));
         let is_ordered =

@@ -11,11 +11,12 @@ use catalog::{Catalog, KeyColumn, Placement, SameName, Sharding};
 pub(crate) fn check_colocated<'t>(
     catalog: &Catalog,
     database: &str,
-    own: (&Sharding, &TableDefinition),
+    own: &Sharding,
+    own_definition: &TableDefinition,
     others: &'t [TriggerStatement],
 ) -> Result<(), (&'t str, &'static str)> {
     let check = |rows: &'t TriggerStatement| {
-        check(catalog, database, own, rows).map_err(|why| (&*rows.table, why))
+        check(catalog, database, own, own_definition, rows).map_err(|why| (&*rows.table, why))
     };
     others.iter().try_for_each(check)
 }
@@ -23,7 +24,8 @@ pub(crate) fn check_colocated<'t>(
 fn check(
     catalog: &Catalog,
     database: &str,
-    (own, own_definition): (&Sharding, &TableDefinition),
+    own: &Sharding,
+    own_definition: &TableDefinition,
     rows: &TriggerStatement,
 ) -> Result<(), &'static str> {
     let table = catalog.table(database, &rows.table);

@@ -13,7 +13,7 @@ use router::plan::global_keys::{KeyReadLock, KeyTuple, RowValues, TrackedKey, or
 use std::collections::BTreeMap;
 use std::time::Duration;
 use supervisor::Backoff;
-use txn::undo::provisional_deletes::RowPresence;
+use txn::undo::provisional_deletes::{PresenceScope, RowPresence};
 
 /// How long a search waits for the decision on a provisional delete, as long as a writer waits for a global
 /// row lock.
@@ -162,12 +162,16 @@ impl Search<'_> {
         let conditions =
             self.statements(scope, |values| self.cx.keys.row_condition(self.key, values));
         let table = &self.cx.keys.table.name;
-        let reads_table = session.branches.locked().next().is_none();
+        let searched = if session.branches.locked().next().is_none() {
+            PresenceScope::UndoLogAndTable
+        } else {
+            PresenceScope::UndoLog
+        };
         let each = conditions.iter();
         let each = each.map(|(shard, condition)| {
             session
                 .worker
-                .row_presence(*shard, table, condition, reads_table)
+                .row_presence(*shard, table, condition, searched)
         });
         Ok(session.cancellable(try_join_all(each)).await??)
     }

@@ -358,10 +358,9 @@ async fn check_timestamps(
     let columns = staging.table.definition.columns.iter();
     let timestamps = columns.filter(|c| c.base_type() == "timestamp" && c.generated.is_none());
     let timestamps = Vec::from_iter(timestamps.map(|c| &*c.name));
-    let new = (ROW_COLUMN, staging.copied);
     if gather
         .conn()?
-        .has_ambiguous_timestamp(&staging.table.name, &timestamps, new)
+        .has_ambiguous_timestamp(&staging.table.name, &timestamps, ROW_COLUMN, staging.copied)
         .await?
     {
         let table = staging.table.name.to_string();

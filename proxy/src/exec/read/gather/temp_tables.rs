@@ -174,10 +174,9 @@ async fn read_only_definition(
     let flavor = sources.worker.flavor.get();
     let keeps = |c: &str| table.needs_column(c);
     if !table.is_view {
-        let of = (&*name.database, &*name.table);
         let shows = |c: &str| table.needs_index_on(c);
         let derive = |create: &str| {
-            temp_table_for_table(create, flavor, of, keeps, shows)
+            temp_table_for_table(create, flavor, name, keeps, shows)
                 .map_err(|why| temp_table_error(name, why))
         };
         let shown = sources.definition(shard, name).await?;

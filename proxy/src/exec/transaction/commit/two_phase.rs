@@ -11,12 +11,11 @@ use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use shard::{CallStep, ServerConn, ShardError};
+use shard::{CallStep, Decision, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use supervisor::Backoff;
 use txn::commit::{BranchResponse, Commit, CommitStep, CommitVerdict, Preparation};
-use txn::decision::Decision;
 use txn::{Gid, Xid};
 
 /// Delay between attempts to reach a lost coordinator shard.

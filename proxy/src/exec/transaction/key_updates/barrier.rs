@@ -5,7 +5,7 @@ use crate::worker::Worker;
 use catalog::ShardId;
 use futures_util::future::join_all;
 use peers::call::{KeyUpdate, KeyUpdatesRequest, TableBits};
-use shard::ShardError;
+use shard::{Decision, ShardError};
 use std::time::Duration;
 use supervisor::Backoff;
 use txn::key_updates::{KeyUpdateClock, KeyUpdateStatus, MARKER_GID, OpenKeyUpdate};
@@ -201,7 +201,7 @@ async fn in_doubt_on(
     for gid in provisional.filter(&is_wanted) {
         let mut coordinator = worker.own_conn(&catalog, gid.coordinator()).await?;
         let decision = coordinator.decision(&gid.to_string()).await?;
-        if decision.is_none_or(|is_committed| until == Until::Undone && !is_committed) {
+        if decision.is_none_or(|decision| until == Until::Undone && decision == Decision::Aborted) {
             waiting.push(gid);
         }
     }

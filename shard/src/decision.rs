@@ -8,3 +8,13 @@ pub enum Decision {
     /// The coordinator has not committed and no longer can.
     Aborted,
 }
+
+impl Decision {
+    /// Returns the value of the `state` column in a decision record.
+    pub fn state(self) -> &'static str {
+        match self {
+            Self::Committed => "committed",
+            Self::Aborted => "aborted",
+        }
+    }
+}
