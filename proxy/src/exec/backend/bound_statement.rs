@@ -150,7 +150,7 @@ impl<'a> BoundStatement<'a> {
     }
 
     /// Appends parameter `index` to the list for another text.
-    pub(crate) fn copy_param(&self, index: u16, list: &mut ParamList, long: &mut LongData) {
+    fn copy_param(&self, index: u16, list: &mut ParamList, long: &mut LongData) {
         let Some(param) = self.params.get(usize::from(index)) else {
             return;
         };
@@ -160,6 +160,21 @@ impl<'a> BoundStatement<'a> {
         let bytes = param.at.clone().and_then(|at| self.values.get(at));
         list.push(param.kind, bytes, param.long);
     }
+}
+
+/// Returns the parameters at `indexes`, and their long data, for another text.
+pub(crate) fn select_params(
+    bound: Option<&BoundStatement<'_>>,
+    indexes: &[u16],
+) -> (ParamList, LongData) {
+    let mut list = ParamList::default();
+    let mut long = Vec::new();
+    if let Some(bound) = bound {
+        for index in indexes {
+            bound.copy_param(*index, &mut list, &mut long);
+        }
+    }
+    (list, long)
 }
 
 /// Settings that affect a server's parser, or that fix types when a statement is prepared.

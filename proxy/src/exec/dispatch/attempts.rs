@@ -1,5 +1,7 @@
 //! The attempts to run one statement across shards: what they hold, and what each rules out for the next.
 
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use super::operators::run_operator;
 use super::plan_choice::{choose, context};
 use super::replica_read;
@@ -183,13 +185,13 @@ impl Attempts {
     }
 
     /// Releases what the attempts hold.
-    pub(super) async fn finish(self, session: &mut Session, done: &ExecResult, run: Run<'_>) {
+    pub(super) async fn finish(&mut self.client, &mut self.branches, client: &mut ClientState, branches: &mut Branches, done: &ExecResult, run: Run<'_>) {
         if self.protection != Protection::None {
-            key_updates::end(&mut session.client, &mut session.branches, done).await;
+            key_updates::end(client, branches, done).await;
         }
         let outcome = done.as_ref().ok();
         if self.protection == Protection::Snapshot {
-            snapshot::close_hidden(&mut session.branches, outcome).await;
+            snapshot::close_hidden(branches, outcome).await;
         }
         if outcome.is_some_and(|outcome| outcome.bytes > UNDERESTIMATED_BYTES) {
             run.plan.estimates.clear();

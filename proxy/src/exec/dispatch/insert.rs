@@ -13,7 +13,9 @@ use crate::exec::session_state::internal_role;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult, now_text};
 use crate::exec::{Run, any_shard};
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
+use crate::worker::Worker;
 use catalog::{ShardId, Table};
 use router::bind::insert::global_keys::InsertKeys;
 use router::bind::insert::split::{InsertPart, PartSql};
@@ -58,7 +60,7 @@ pub(crate) async fn run(session: &mut Session, insert: &InsertPlan, run: Run<'_>
     let is_relayed = is_relayed && route.parts.len() == 1;
     let mut outcome = if is_relayed {
         let part = route.parts.remove(0);
-        let request = request(session, run, part.sql);
+        let request = request(&session.worker, &session.client, run, part.sql);
         leased::write(session, part.shard, &request, run).await?
     } else {
         let writing = Box::pin(execute(
@@ -119,9 +121,10 @@ async fn execute(
     let replicated = route.replicated;
     let insert_id = route.insert_id;
     let write_of = |session: &Session, parts: Vec<InsertPart>| {
-        let each = parts
-            .into_iter()
-            .map(|part| ((part.shard, request(session, run, part.sql)), part.rows));
+        let each = parts.into_iter().map(|part| {
+            let request = request(&session.worker, &session.client, run, part.sql);
+            ((part.shard, request), part.rows)
+        });
         let (parts, rows) = each.unzip();
         Write {
             parts,
@@ -187,6 +190,7 @@ async fn generate_ids(
 ) -> Result<Vec<u64>, ExecError> {
     let mut out = Vec::new();
     let mut given = None;
+    let sequences = &session.worker.shared.ids;
     // The sequence never goes back, so an id that the column cannot hold must not advance it.
     let last = insert
         .table
@@ -198,12 +202,7 @@ async fn generate_ids(
         match group.first() {
             Some(RowId::Generated) => {
                 if let Some(max) = given.take() {
-                    session
-                        .worker
-                        .shared
-                        .ids
-                        .observe(insert.table.id, max)
-                        .await?;
+                    sequences.observe(insert.table.id, max).await?;
                 }
                 out.extend(allocate_ids(session, &insert.table, group.len() as u64).await?);
             }
@@ -214,12 +213,7 @@ async fn generate_ids(
         }
     }
     if let Some(max) = given {
-        session
-            .worker
-            .shared
-            .ids
-            .observe(insert.table.id, max)
-            .await?;
+        sequences.observe(insert.table.id, max).await?;
     }
     Ok(out)
 }
@@ -256,18 +250,13 @@ fn insert_id(
 }
 
 /// Builds the request for one shard.
-fn request(session: &Session, run: Run<'_>, sql: PartSql) -> Request {
+fn request(worker: &Worker, client: &ClientState, run: Run<'_>, sql: PartSql) -> Request {
     match (sql, run.bound) {
         (PartSql::AsSent, _) => run.request(),
         (PartSql::Changed { text, .. }, None) => Request::Query(text.into()),
         (PartSql::Changed { text, params }, Some(bound)) => {
             let text: Rc<[u8]> = text.into();
-            let key = statement_key(
-                &session.worker,
-                &session.client,
-                &text,
-                session.client.database.on_servers(),
-            );
+            let key = statement_key(worker, client, &text, client.database.on_servers());
             bound.request_of(text, key, &params)
         }
     }

@@ -4,6 +4,8 @@ use super::stale_types;
 use crate::exec::Run;
 use crate::exec::read::gather::table_estimates;
 use crate::exec::transaction::snapshot;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::read_planning::PlanMode;
 use crate::session::{ExecError, Session};
 use router::bind::read::CostLimits;
@@ -47,7 +49,11 @@ pub(crate) async fn choose(
     else {
         return Ok(choice);
     };
-    choice.declined = choice.declined.union(ruled_out_by_session(session, query));
+    choice.declined = choice.declined.union(ruled_out_by_session(
+        &session.client,
+        &session.branches,
+        query,
+    ));
     let is_forced = session.client.plan_mode == PlanMode::Broadcast;
     if !plan.read.depends_on_estimates() {
         return Ok(choice);
@@ -93,8 +99,11 @@ pub(crate) async fn choose(
     })
 }
 
-fn ruled_out_by_session(session: &Session, query: &QueryPlan) -> Strategies {
-    let client = &session.client;
+fn ruled_out_by_session(
+    client: &ClientState,
+    branches: &Branches,
+    query: &QueryPlan,
+) -> Strategies {
     let mut out = Strategies::default();
     match client.plan_mode {
         PlanMode::Auto => {}
@@ -105,8 +114,8 @@ fn ruled_out_by_session(session: &Session, query: &QueryPlan) -> Strategies {
     let is_single =
         client.transactions.mode.unwrap_or(client.default_mode) == TransactionMode::Single;
     if is_single
-        && !snapshot::is_autocommit_read(&session.client, &session.branches, query)
-        && !session.branches.transaction.is_hidden()
+        && !snapshot::is_autocommit_read(client, branches, query)
+        && !branches.transaction.is_hidden()
     {
         out.insert(Strategy::LookupJoin);
         out.insert(Strategy::Subqueries);

@@ -79,7 +79,7 @@ pub(super) async fn run_with_fallbacks(
             }
         };
         if let Some(attempts) = attempts.take() {
-            Box::pin(attempts.finish(session, &done, run)).await;
+            Box::pin(attempts.finish(&mut session.client, &mut session.branches, &done, run)).await;
         }
         let needs_primaries = |read| replica_read::end(session, read, &done);
         if replicas.take().is_some_and(needs_primaries) {

@@ -203,7 +203,9 @@ impl<'r> Inputs<'r> {
         let execute =
             async |session: &mut Session, f: &_, run: Run<'_>| run_query(session, f, run).await;
         let input = async |session: &mut Session, run: Run<'_>| {
-            let done = internal_query::run(session, &sql.text, &sql.params, run, execute).await;
+            let done =
+                internal_query::run(session, &sql.text, &sql.params, run.format(), run, execute)
+                    .await;
             let outcome = done.ok_or(NoResult::Unsupported("an input cannot be planned"))?;
             outcome.and_then(Outcome::into_result).map_err(input_error)
         };

@@ -1,7 +1,7 @@
 //! Internal queries that the proxy runs instead of, or ahead of, the client's statement.
 
 use crate::cached_plan::{CachedPlan, InputPlan};
-use crate::exec::backend::bound_statement::BoundStatement;
+use crate::exec::backend::bound_statement::{BoundStatement, select_params};
 use crate::exec::{Run, complete_key, new_plan, plan};
 use crate::session::Session;
 use crate::session::client_state::ClientState;
@@ -10,7 +10,6 @@ use router::parse::statement_flags::StoredCalls;
 use router::{Plan, QueryPlan};
 use sql::Lexed;
 use std::rc::Rc;
-use wire::command::execute::ParamList;
 use wire::resultset::RowFormat;
 
 /// The maximum number of plans that a parent keeps. A key list needs one per power of two of its length.
@@ -22,18 +21,8 @@ const ROOM_BYTES: usize = 32 * KEY_BYTES_MAX;
 
 /// Plans and runs a query that uses a subset of the client's parameters. The query reads no more than the
 /// client's statement, which has been admitted, and is planned against the same catalog.
+/// A binary `format` gives binary rows even for a statement that is not prepared.
 pub(crate) async fn run<T>(
-    session: &mut Session,
-    text: &[u8],
-    params: &[u16],
-    run: Run<'_>,
-    execute: impl AsyncFnOnce(&mut Session, &QueryPlan, Run<'_>) -> T,
-) -> Option<T> {
-    run_in_format(session, text, params, run.format(), run, execute).await
-}
-
-/// Like [`run`], but can get binary rows for a statement that is not prepared.
-pub(crate) async fn run_in_format<T>(
     session: &mut Session,
     text: &[u8],
     params: &[u16],
@@ -46,13 +35,7 @@ pub(crate) async fn run_in_format<T>(
     let Plan::Query(query) = &plan.plan else {
         return None;
     };
-    let mut list = ParamList::default();
-    let mut long = Vec::new();
-    if let Some(all) = run.bound {
-        for n in params {
-            all.copy_param(*n, &mut list, &mut long);
-        }
-    }
+    let (list, long) = select_params(run.bound, params);
     let (nulls, types, values) = list.into_parts();
     let mut bound = BoundStatement::new(text.into(), &nulls, types, &values, long).ok()?;
     bound.has_declined_cursor = run.bound.is_some_and(|all| all.has_declined_cursor);

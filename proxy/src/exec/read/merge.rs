@@ -31,7 +31,7 @@ use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::key_updates;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
-use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::diagnostics::{self, Condition, Diagnostics};
 use crate::session::outcome::Path;
 use crate::session::{ExecError, Outcome, Session};
 use crate::worker::Worker;
@@ -178,7 +178,7 @@ async fn attempt(
     leased::acquire_all(session, &route.shards, run.plan.flags).await?;
     let releases =
         plan.is_none() && skip_locked::prepare(&mut session.branches, route, run.plan.flags)?;
-    let for_all = request(session, &route.text, route, run);
+    let for_all = request(&session.worker, &session.client, &route.text, route, run);
     let request_of = |n| (n, plan.map_or(&for_all, |p| &p.requests[n]));
     let mut streams = send(session, route, (0..route.shards.len()).map(request_of), run).await?;
     let watch = session.watch_lock_waits();
@@ -324,15 +324,11 @@ async fn build_outcome(
     let mut diagnostics = Diagnostics::default();
     for (shard, mut count) in warned {
         let mut own = fetched.remove(&shard).transpose()?.unwrap_or_default();
-        if route.has_concat()
-            && own
-                .conditions
-                .iter()
-                .any(|c| c.1.parse::<u16>() == Ok(ER_CUT_VALUE_GROUP_CONCAT))
-        {
+        let is_cut =
+            |condition: &Condition| condition.1.parse::<u16>() == Ok(ER_CUT_VALUE_GROUP_CONCAT);
+        if route.has_concat() && own.conditions.iter().any(is_cut) {
             // The shard truncated the value of a single row, and its row numbers differ from the result's.
-            own.conditions
-                .retain(|c| c.1.parse::<u16>() != Ok(ER_CUT_VALUE_GROUP_CONCAT));
+            own.conditions.retain(|condition| !is_cut(condition));
             count = u16::try_from(own.count()).unwrap_or(u16::MAX);
         }
         warnings = warnings.saturating_add(count);

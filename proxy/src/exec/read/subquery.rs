@@ -43,7 +43,8 @@ impl Execute for SubqueriesRoute {
         let execute = async |session: &mut Session, f: &_, run: Run<'_>| {
             (tree.run_query)(session, f, run).await
         };
-        let done = internal_query::run(session, &text, &self.params, run, execute).await;
+        let done =
+            internal_query::run(session, &text, &self.params, run.format(), run, execute).await;
         let outcome = done.ok_or(NoResult::Declined(
             "the statement cannot be planned with the constants",
         ))??;

@@ -81,11 +81,11 @@ fn check_columns(options: &RelayOptions<'_>, end: &RelayEnd) -> Result<(), PassE
     let Some(first) = &options.columns else {
         return Ok(());
     };
-    let pair = column_names(first).and_then(|a| Ok((a, column_names(&end.columns)?)));
-    match pair.map_err(PassError::Malformed)? {
-        (a, b) if a == b => Ok(()),
-        _ => Err(PassError::ColumnMismatch),
+    let names = |packets: &[u8]| column_names(packets).map_err(PassError::Malformed);
+    if names(first)? != names(&end.columns)? {
+        return Err(PassError::ColumnMismatch);
     }
+    Ok(())
 }
 
 /// Rewrites a control packet for the client, and forwards it. An OK or ERR packet is left in `end` instead.

@@ -305,7 +305,7 @@ async fn read_input(
     };
     let sql = &route.input;
     let reading = async |session: &mut Session| {
-        let attempt = internal_query::run_in_format(
+        let attempt = internal_query::run(
             session,
             &sql.text,
             &sql.params,

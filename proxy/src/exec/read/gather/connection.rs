@@ -72,7 +72,7 @@ pub(in crate::exec) async fn check_binlog_format(
 }
 
 /// The owner of a gather connection.
-enum Owner {
+pub(super) enum Owner {
     /// Leased for this statement only.
     Statement(Lease),
     /// Borrowed from the session, which has named locks on it.
@@ -126,23 +126,16 @@ impl GatherConn {
         let mut lease = lease.await?;
         lease.note_calls(&session.client.statement.calls, shard.0);
         check_binlog_format(lease.conn()?, &session.worker, shard).await?;
-        Ok(Self::on(
-            &session.worker,
-            &session.client,
-            Owner::Statement(lease),
-        )?)
+        let owner = Owner::Statement(lease);
+        Ok(Self::new(&session.worker, &session.client, owner)?)
     }
 
-    /// Uses the session's own connection, which holds the session's named locks.
-    pub(in crate::exec) fn from_session(
+    /// Sets a connection up for copying.
+    pub(super) fn new(
         worker: &Worker,
         client: &ClientState,
-        branch: Branch,
+        owner: Owner,
     ) -> Result<Self, ShardError> {
-        Self::on(worker, client, Owner::Session(branch))
-    }
-
-    fn on(worker: &Worker, client: &ClientState, owner: Owner) -> Result<Self, ShardError> {
         let settings = copy_settings(worker);
         let mut gather = Self {
             owner,
@@ -213,7 +206,7 @@ impl GatherConn {
         sql: &str,
     ) -> Result<(), ShardError> {
         self.conn()?.create_internal_table(sql).await?;
-        self.note(name, columns.to_vec(), Vec::new(), None);
+        self.note(name, columns);
         Ok(())
     }
 
@@ -226,23 +219,16 @@ impl GatherConn {
     ) -> Result<(), ShardError> {
         let conn = self.conn()?;
         conn.define_gather_table(&name.quoted(), definition).await?;
-        self.note(name, columns.to_vec(), Vec::new(), None);
+        self.note(name, columns);
         Ok(())
     }
 
-    fn note(
-        &mut self,
-        name: &TableName,
-        columns: Vec<String>,
-        order: Vec<usize>,
-        create: Option<String>,
-    ) {
-        let name = name.clone();
+    fn note(&mut self, name: &TableName, columns: &[String]) {
         self.tables.push(TempTable {
-            name,
-            columns,
-            order,
-            create,
+            name: name.clone(),
+            columns: columns.to_vec(),
+            order: Vec::new(),
+            create: None,
         });
     }
 
@@ -266,7 +252,12 @@ impl GatherConn {
         };
         let name = table.name.quoted();
         self.conn()?.create_gather_table(&name, &create).await?;
-        self.note(&table.name, shadow.columns, order, Some(create));
+        self.tables.push(TempTable {
+            name: table.name.clone(),
+            columns: shadow.columns,
+            order,
+            create: Some(create),
+        });
         Ok(())
     }
 

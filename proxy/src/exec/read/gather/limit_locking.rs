@@ -30,7 +30,7 @@ pub(super) async fn lock(
         };
         merge::lock_first_rows(session, &route, read.may_tie, run).await
     };
-    let locking = internal_query::run(session, &read.text, &read.params, run, lock);
+    let locking = internal_query::run(session, &read.text, &read.params, run.format(), run, lock);
     match Box::pin(locking).await {
         Some(Err(error)) if is_expression_error(&error) => {
             if session.branches.in_transaction() {

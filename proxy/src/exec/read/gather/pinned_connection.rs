@@ -1,6 +1,6 @@
 //! Runs a gather on the session's pinned connection, which holds its named locks.
 
-use super::connection::{GatherConn, check_binlog_format};
+use super::connection::{GatherConn, Owner, check_binlog_format};
 use super::final_query::run_statement;
 use super::row_copy;
 use crate::exec::Run;
@@ -50,7 +50,7 @@ async fn run(session: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecRe
     let branch = session.branches.take(shard).ok_or(missing)?;
     // Until the connection is returned, the session's state on it counts as lost.
     let had_lost = std::mem::replace(&mut session.branches.lost_locks, true);
-    let mut gather = GatherConn::from_session(&session.worker, &session.client, branch)?;
+    let mut gather = GatherConn::new(&session.worker, &session.client, Owner::Session(branch))?;
     // Interrupting the statement in the middle of a response also closes the connection.
     let pinned = |session: &Session| {
         session

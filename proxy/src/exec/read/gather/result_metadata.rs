@@ -14,7 +14,6 @@ use router::plan::dml::staged_write::{StagedEffect, StagedWrite};
 use router::plan::select::gather::gather_for_new_table;
 use router::{Refusal, RouteContext, SessionFacts, StatementFlags};
 use shard::{ServerConn, ShardError};
-use sql::Lexed;
 use sql::ident::quote_names;
 use wire::column::ResultColumn;
 use wire::command::prepare::Prepared;
@@ -30,8 +29,7 @@ pub(crate) async fn table_from_query(
     create: &str,
 ) -> Result<(String, String), ExecError> {
     let mode = session.client.settings.mode;
-    let flavor = session.worker.flavor.get();
-    let lexed = Lexed::new(query, mode, flavor).map_err(Refusal::syntax)?;
+    let lexed = session.lex(query)?;
     let plan = gather_for_new_table(
         session.client.plan_context(&session.worker, catalog),
         query,

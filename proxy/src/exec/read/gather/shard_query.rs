@@ -3,7 +3,7 @@
 use super::key_order::KeyOrderMerge;
 use super::pushdown_error::is_expression_error;
 use super::source::Sources;
-use crate::exec::backend::bound_statement::BoundStatement;
+use crate::exec::backend::bound_statement::{BoundStatement, select_params};
 use crate::exec::backend::row_streams::Streams;
 use crate::session::ExecError;
 use crate::worker::Worker;
@@ -13,7 +13,6 @@ use errors::number::ER_BAD_FIELD_ERROR;
 use futures_util::future::join_all;
 use shard::{RowStream, ServerConn, ShardError, StreamEnd};
 use std::collections::HashSet;
-use wire::command::execute::ParamList;
 
 /// The maximum size of the rows that are remembered in order to skip their duplicates.
 const SEEN_BYTES_MAX: usize = 1 << 20;
@@ -149,13 +148,7 @@ impl<'q> ShardQuery<'q> {
     }
 
     async fn execute(&self, conn: &mut ServerConn, id: u32) -> Result<RowStream, ShardError> {
-        let mut params = ParamList::default();
-        let mut long = Vec::new();
-        if let Some(bound) = self.bound {
-            for n in self.params {
-                bound.copy_param(*n, &mut params, &mut long);
-            }
-        }
+        let (params, long) = select_params(self.bound, self.params);
         let rows = RowStream::execute(conn, id, &params, &long).await?;
         // MariaDB reports views and NOWAIT as changes of the session's state.
         conn.expect_no_changes();

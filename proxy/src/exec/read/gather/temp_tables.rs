@@ -114,7 +114,7 @@ pub(super) fn lock_of<'c>(copied: &'c GatherTableRoute, staged: Option<&StagedWr
     }
 }
 
-fn temp_table_error(name: &TableName, why: impl ToString) -> ExecError {
+pub(super) fn temp_table_error(name: &TableName, why: impl ToString) -> ExecError {
     let table = name.to_string();
     let why = why.to_string();
     Refusal::from(ReadError::GatherDefinition { table, why }).into()

@@ -3,11 +3,10 @@
 //! collation or the superset character set wins.
 
 use super::source::Sources;
+use super::temp_tables::temp_table_error;
 use crate::session::ExecError;
 use catalog::Catalog;
 use catalog::definition::Column;
-use errors::ReadError;
-use router::Refusal;
 use router::bind::gather::{GatherRoute, GatherTableRoute};
 
 /// Refuses a statement in which a view's materialized constant could determine the collation of a comparison.
@@ -36,8 +35,7 @@ pub(super) async fn check(
                      constant in the view",
                     constant.name, other.name, other.collation
                 );
-                let table = name.to_string();
-                return Err(Refusal::from(ReadError::GatherDefinition { table, why }).into());
+                return Err(temp_table_error(name, why));
             }
         }
     }

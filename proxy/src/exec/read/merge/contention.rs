@@ -41,7 +41,8 @@ pub(super) async fn queue(
     if noted.is_none_or(|at| at.elapsed() >= CONTENDED_FOR) {
         return Ok(());
     }
-    let read = request(session, &first.locking(1), route, run);
+    let text = first.locking(1);
+    let read = request(&session.worker, &session.client, &text, route, run);
     for n in 0..route.shards.len() {
         let found = first_cells(session, route, &[(n, read.clone())], run).await?;
         if !found.concat().is_empty() {

@@ -22,6 +22,7 @@ use crate::exec::session_state::isolation::locks_gaps;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
+use crate::worker::Worker;
 use router::bind::merge::MergeRoute;
 use router::bind::merge::locking_read::LockProbe;
 
@@ -47,13 +48,14 @@ pub(super) enum Proof {
 impl LockPlan {
     /// Creates a plan in which shard `n` locks its first `rows[n]` rows.
     pub(super) fn of_first(
-        session: &Session,
+        worker: &Worker,
+        client: &ClientState,
         route: &MergeRoute,
         first: &LockProbe,
         rows: &[u64],
         run: Run<'_>,
     ) -> Self {
-        let request_for = |rows: &u64| request(session, &first.locking(*rows), route, run);
+        let request_for = |rows: &u64| request(worker, client, &first.locking(*rows), route, run);
         Self {
             requests: rows.iter().map(request_for).collect(),
             limits: Vec::new(),
@@ -90,7 +92,9 @@ pub(super) async fn lock_plans(
     let Some(taken) = taken.filter(|t| t.keys.len() as u64 == first.rows) else {
         return Ok(Vec::new());
     };
-    let of = |rows: &[u64]| LockPlan::of_first(session, route, first, rows, run);
+    let of = |rows: &[u64]| {
+        LockPlan::of_first(&session.worker, &session.client, route, first, rows, run)
+    };
     if !locks_gaps {
         let proof = Proof::Probes(first.probe_sql());
         return Ok(vec![LockPlan {

@@ -3,19 +3,27 @@
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::backend::request::Request;
-use crate::session::Session;
+use crate::session::client_state::ClientState;
+use crate::worker::Worker;
 use router::bind::insert::split::Param;
 use router::bind::merge::MergeRoute;
 use shard::prepared::ONCE;
 
 /// Builds a request for `text` with the route's parameters.
-pub(super) fn request(session: &Session, text: &[u8], route: &MergeRoute, run: Run<'_>) -> Request {
-    request_with(session, text, route.params.iter().copied(), run)
+pub(super) fn request(
+    worker: &Worker,
+    client: &ClientState,
+    text: &[u8],
+    route: &MergeRoute,
+    run: Run<'_>,
+) -> Request {
+    request_with(worker, client, text, route.params.iter().copied(), run)
 }
 
 /// Builds a request for `text` with the client statement's parameters at the indexes `params`.
 pub(super) fn request_with(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     text: &[u8],
     params: impl Iterator<Item = u16>,
     run: Run<'_>,
@@ -26,12 +34,7 @@ pub(super) fn request_with(
     // The text of a one-off statement has values that would fill the cache.
     let key = match bound.key {
         ONCE => ONCE,
-        _ => statement_key(
-            &session.worker,
-            &session.client,
-            text,
-            session.client.database.on_servers(),
-        ),
+        _ => statement_key(worker, client, text, client.database.on_servers()),
     };
     let params: Vec<Param> = params.map(Param::Client).collect();
     bound.request_of(text.into(), key, &params)

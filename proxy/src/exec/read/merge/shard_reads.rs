@@ -67,7 +67,8 @@ pub(super) async fn describe(
         return Ok(None);
     };
     let count = run.route_context(session).args.params.len();
-    let request = request_with(session, text, (0..count).map(|n| n as u16), run);
+    let params = (0..count).map(|n| n as u16);
+    let request = request_with(&session.worker, &session.client, text, params, run);
     let streams = read(session, route, &[(0, request)], run, &mut |_, _| Ok(())).await?;
     Ok(Some(streams.get(0).1.columns().to_vec()))
 }

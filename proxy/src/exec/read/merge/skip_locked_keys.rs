@@ -87,15 +87,17 @@ async fn shard_by_shard(
     let mut missing = first.rows;
     for (n, count) in counts.iter_mut().enumerate() {
         if missing > 0 {
-            let read = (n, request(session, &first.locking(missing), route, run));
-            *count = first_cells(session, route, &[read], run)
+            let text = first.locking(missing);
+            let read = request(&session.worker, &session.client, &text, route, run);
+            *count = first_cells(session, route, &[(n, read)], run)
                 .await?
                 .concat()
                 .len() as u64;
             missing = missing.saturating_sub(*count);
         }
     }
-    Ok(LockPlan::of_first(session, route, first, &counts, run))
+    let plan = LockPlan::of_first(&session.worker, &session.client, route, first, &counts, run);
+    Ok(plan)
 }
 
 /// The rows that a statement has locked so far.

@@ -65,7 +65,7 @@ async fn merged(
     text: &[u8],
     run: Run<'_>,
 ) -> Result<MergedRows, Abort> {
-    let request = request(session, text, route, run);
+    let request = request(&session.worker, &session.client, text, route, run);
     let time = cross_shard_write::common_time(&session.client).filter(|_| run.plan.flags.clock);
     let mut streams = Streams::default();
     let sent = async {
