@@ -1,7 +1,5 @@
 //! The attempts to run one statement across shards: what they hold, and what each rules out for the next.
 
-use crate::session::branches::Branches;
-use crate::session::client_state::ClientState;
 use super::operators::run_operator;
 use super::plan_choice::{choose, context};
 use super::replica_read;
@@ -9,6 +7,8 @@ use crate::exec::Run;
 use crate::exec::operator::{Attempt, NoResult, RunQuery, Tree, exceeds_gather_limit};
 use crate::exec::session_state::internal_role;
 use crate::exec::transaction::{key_updates, snapshot};
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AvailabilityError, Cause, ReadError};
 use router::plan::select::strategy::{PlanChoice, Strategy};
@@ -185,7 +185,13 @@ impl Attempts {
     }
 
     /// Releases what the attempts hold.
-    pub(super) async fn finish(&mut self.client, &mut self.branches, client: &mut ClientState, branches: &mut Branches, done: &ExecResult, run: Run<'_>) {
+    pub(super) async fn finish(
+        self,
+        client: &mut ClientState,
+        branches: &mut Branches,
+        done: &ExecResult,
+        run: Run<'_>,
+    ) {
         if self.protection != Protection::None {
             key_updates::end(client, branches, done).await;
         }
