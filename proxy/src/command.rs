@@ -45,7 +45,9 @@ impl Session {
             ClientCommand::Ping => Ok(self.ok(0)),
             ClientCommand::StmtBulkExecute => bulk_execute::run(self, body).await,
             ClientCommand::StmtPrepare => prepare::run(self, body).await,
-            ClientCommand::StmtSendLongData => Ok(send_long_data::run(self, body)),
+            ClientCommand::StmtSendLongData => {
+                Ok(send_long_data::run(&self.worker, &mut self.client, body))
+            }
             ClientCommand::StmtClose => Ok(stmt_close::run(self, body)),
             ClientCommand::StmtReset => stmt_reset::run(self, body),
             ClientCommand::StmtFetch => fetch::run(self, body).await,
@@ -53,7 +55,7 @@ impl Session {
             ClientCommand::ResetConnection => Ok(reset_connection::run(self).await),
             ClientCommand::ChangeUser => change_user::run(self, body).await,
             ClientCommand::FieldList => field_list::run(self, body).await,
-            ClientCommand::Statistics => Ok(statistics::run(self)),
+            ClientCommand::Statistics => Ok(statistics::run(&self.worker, &mut self.io)),
             ClientCommand::ProcessKill => kill::run(self, body).await,
             ClientCommand::ProcessInfo => {
                 query::run(self, b"SHOW PROCESSLIST").await?;

@@ -209,12 +209,20 @@ enum DefinerMode {
     Stored,
 }
 
+/// The connection on which DDL runs while its tables are locked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DdlConnection {
+    /// The connection that holds the locks.
+    LockHolder,
+    /// Another one, because the server does not allow the statement under LOCK TABLES.
+    Separate,
+}
+
 /// A connection that holds LOCK TABLES on one shard.
 struct LockedTables {
     shard: ShardId,
     tables: Vec<TableName>,
     pub login: Login,
     pub conn: ServerConn,
-    /// The DDL runs on a separate connection, because the server does not allow it under LOCK TABLES.
-    pub runs_separately: bool,
+    pub runs_on: DdlConnection,
 }

@@ -17,6 +17,7 @@ use self::backend::request::Request;
 use self::sink::RowSink;
 use crate::cached_plan::CachedPlan;
 use crate::epoch_tracker::EpochGuard;
+use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
@@ -125,12 +126,11 @@ impl<'a> Run<'a> {
 
     /// Registers that the statement's tables are in use at the plan's catalog epoch, until the returned guard
     /// is dropped.
-    pub(crate) fn track_catalog_use(&self, session: &Session) -> EpochGuard {
-        let info = &session.client.info;
+    pub(crate) fn track_catalog_use(&self, worker: &Worker, client: &ClientState) -> EpochGuard {
+        let info = &client.info;
         let epoch = self.catalog.epoch;
         let mentions = &self.plan.mentions;
-        session
-            .worker
+        worker
             .in_use
             .begin(epoch, info.id, info.since_ms(), mentions)
     }
@@ -177,7 +177,7 @@ pub(crate) fn plan(
         client.ddl.filling.is_some() || client.statement.temporary_shard.is_some();
     // A cached plan must run only with its own catalog, because it keeps the plans of its inputs.
     if has_private_table || catalog.epoch != worker.epoch() {
-        return new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
+        return new_plan(worker, client, catalog, text, lexed, StoredCalls::Unknown);
     }
     let cached = worker.plans.borrow_mut().get(&lexed.key);
     if let Some(plan) = cached {
@@ -189,7 +189,7 @@ pub(crate) fn plan(
             return plan;
         }
     }
-    let plan = new_plan(worker, client, catalog, (text, lexed), StoredCalls::Unknown);
+    let plan = new_plan(worker, client, catalog, text, lexed, StoredCalls::Unknown);
     if plan.is_cacheable {
         let bytes = plan.bytes(lexed.tokens.len());
         let mut plans = worker.plans.borrow_mut();
@@ -211,7 +211,8 @@ fn new_plan(
     worker: &Worker,
     client: &ClientState,
     catalog: &Catalog,
-    (text, lexed): (&[u8], &Lexed),
+    text: &[u8],
+    lexed: &Lexed,
     calls: StoredCalls,
 ) -> Rc<CachedPlan> {
     let known = worker.resharding();
@@ -271,7 +272,8 @@ fn shard_without_tables(
         return planned;
     }
     // The statement may refer to a temporary table.
-    let shard = temporary_tables_shard(session, catalog).unwrap_or(planned);
+    let shard =
+        temporary_tables_shard(&session.client, &session.branches, catalog).unwrap_or(planned);
     if flags.keeps_conditions && !flags.sequences && !flags.last_value {
         or_any_available(session, catalog, shard)
     } else {
@@ -281,16 +283,20 @@ fn shard_without_tables(
 
 /// Returns the current database's default shard if the session has temporary tables there. The session stays
 /// on it while the shard is being removed and other sessions start elsewhere.
-fn temporary_tables_shard(session: &Session, catalog: &Catalog) -> Option<ShardId> {
-    let database = catalog.databases.get(session.client.database.name()?)?;
+fn temporary_tables_shard(
+    client: &ClientState,
+    branches: &Branches,
+    catalog: &Catalog,
+) -> Option<ShardId> {
+    let database = catalog.databases.get(client.database.name()?)?;
     let shard = catalog.describing_shard(database.default_shard);
-    let mut on_shard = session.branches.iter().filter(|b| b.shard == shard);
+    let mut on_shard = branches.iter().filter(|b| b.shard == shard);
     on_shard.any(|b| b.pins.temporary_tables).then_some(shard)
 }
 
 /// Returns the session's default shard, for statements that any shard can run.
 pub(crate) fn default_shard(session: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
-    let owner = temporary_tables_shard(session, catalog);
+    let owner = temporary_tables_shard(&session.client, &session.branches, catalog);
     let shard = owner.or_else(|| catalog.default_shard(session.client.database.name()));
     shard.ok_or_else(|| router::plan::no_shards().into())
 }

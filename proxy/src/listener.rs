@@ -69,7 +69,8 @@ pub(crate) fn bind(address: SocketAddr) -> std::io::Result<StdListener> {
 pub(crate) fn run_worker(
     shared: Arc<Shared>,
     index: usize,
-    clients: (StdListener, ClientBalancer),
+    socket: StdListener,
+    balancer: ClientBalancer,
     requests: mpsc::Receiver<WorkerRequest>,
 ) {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -78,7 +79,7 @@ pub(crate) fn run_worker(
         .on_thread_start(batching::reset_affinity)
         .build_local(Default::default());
     match runtime {
-        Ok(runtime) => runtime.block_on(serve(shared, index, clients, requests)),
+        Ok(runtime) => runtime.block_on(serve(shared, index, socket, balancer, requests)),
         Err(error) => tracing::error!(%error, "cannot create a worker's runtime"),
     }
 }
@@ -86,7 +87,8 @@ pub(crate) fn run_worker(
 async fn serve(
     shared: Arc<Shared>,
     index: usize,
-    (socket, mut spread): (StdListener, ClientBalancer),
+    socket: StdListener,
+    mut balancer: ClientBalancer,
     requests: mpsc::Receiver<WorkerRequest>,
 ) {
     let listener = match TcpListener::from_std(socket) {
@@ -114,7 +116,7 @@ async fn serve(
     loop {
         let accepted = tokio::select! {
             a = listener.accept() => a,
-            Some(arrival) = spread.handed_over() => {
+            Some(arrival) = balancer.handed_over() => {
                 tokio::task::spawn_local(session(worker.clone(), arrival));
                 continue;
             }
@@ -125,7 +127,7 @@ async fn serve(
                 continue;
             }
         };
-        match accepted.and_then(|(stream, peer)| Ok(spread.place(stream.into_std()?, peer))) {
+        match accepted.and_then(|(stream, peer)| Ok(balancer.place(stream.into_std()?, peer))) {
             Ok(Some(arrival)) => drop(tokio::task::spawn_local(session(worker.clone(), arrival))),
             Ok(None) => {}
             Err(error) => {
@@ -159,8 +161,7 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     let write_timeout = shared.config.write_timeout_s.secs();
     let read_timeout = write_timeout / 2;
     let share = BufferShare::of(shared.buffers.clone());
-    let timeouts = (write_timeout, read_timeout);
-    let mut io = ClientIo::new(NetStream::Tcp(stream), share, timeouts);
+    let mut io = ClientIo::new(NetStream::Tcp(stream), share, write_timeout, read_timeout);
     let peer = match client {
         Ok(client) => client,
         Err(HeaderError::Closed) => return,
@@ -186,10 +187,9 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
     let login = Box::pin(handshake::log_in(&mut io, &shared, &entered, &mut name));
     let logged_in = match tokio::time::timeout(limit, login).await {
         Ok(Ok(l)) => {
-            let who = (&*l.user.name, &*info);
             shared
                 .statistics
-                .audit(AuditEvent::Login, who, Default::default);
+                .audit(AuditEvent::Login, &l.user.name, &info, Default::default);
             l
         }
         Ok(Err(None)) | Err(_) => return,
@@ -197,7 +197,7 @@ async fn session(worker: Rc<Worker>, arrival: AcceptedClient) {
             let why = || (error.to_string(), Some(error.code().number));
             shared
                 .statistics
-                .audit(AuditEvent::LoginRefused, (&*name, &*info), why);
+                .audit(AuditEvent::LoginRefused, &name, &info, why);
             return refuse(io, error).await;
         }
     };

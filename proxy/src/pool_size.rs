@@ -40,7 +40,7 @@ fn pool_size(config: &PoolConfig, max_connections: usize, proxies: usize, worker
 }
 
 /// Returns one worker's share of a pool of `size` connections.
-fn limits(config: &PoolConfig, size: usize, (worker, workers): (usize, usize)) -> PoolLimits {
+fn limits(config: &PoolConfig, size: usize, worker: usize, workers: usize) -> PoolLimits {
     let connections_max = (size / workers + usize::from(worker < size % workers)).max(1);
     let pipelines_max = match config.pipelines_per_profile {
         0 => 0,
@@ -84,7 +84,7 @@ impl Shared {
             self.proxies.load(Ordering::Relaxed),
             self.workers,
         );
-        limits(&self.pool, size, (worker, self.workers))
+        limits(&self.pool, size, worker, self.workers)
     }
 
     /// Polls the proxies that share the servers, for pool sizes and consistent snapshots; never returns. The
@@ -132,16 +132,16 @@ mod tests {
 
     #[test]
     fn each_worker_gets_its_share() {
-        let of = |size, pipelines_per_profile, worker| {
+        let of = |size, pipelines_per_profile, worker, workers| {
             let config = PoolConfig {
                 pipelines_per_profile,
                 ..Default::default()
             };
-            let l = limits(&config, size, worker);
+            let l = limits(&config, size, worker, workers);
             (l.connections_max, l.pipelines_reserved, l.pipelines_max)
         };
-        assert_eq!(of(65, 1, (0, 2)), (33, 1, 16));
-        assert_eq!(of(65, 0, (1, 2)), (32, 0, 0));
-        assert_eq!(of(8, 2, (63, 64)), (1, 2, 2));
+        assert_eq!(of(65, 1, 0, 2), (33, 1, 16));
+        assert_eq!(of(65, 0, 1, 2), (32, 0, 0));
+        assert_eq!(of(8, 2, 63, 64), (1, 2, 2));
     }
 }

@@ -113,12 +113,12 @@ fn start_workers(
     let clients = sockets
         .into_iter()
         .zip(listener::ClientBalancer::over(shared.workers));
-    for (index, (clients, requests)) in clients.zip(receivers).enumerate() {
+    for (index, ((socket, balancer), requests)) in clients.zip(receivers).enumerate() {
         let shared = shared.clone();
         let thread = std::thread::Builder::new()
             .name(format!("worker-{index}"))
             .stack_size(WORKER_STACK_BYTES)
-            .spawn(move || listener::run_worker(shared, index, clients, requests));
+            .spawn(move || listener::run_worker(shared, index, socket, balancer, requests));
         threads.push(thread.map_err(StartError::Worker)?);
     }
     Ok(threads)

@@ -41,7 +41,7 @@ use self::client_io::ClientIo;
 use self::client_state::{ClientState, TransactionChoice};
 use self::outcome::LastStatement;
 use self::prepared_statements::Statements;
-use self::settings::SessionSettings;
+use self::settings::{SessionSettings, UserVariables};
 use crate::auto_increment::SessionIds;
 use crate::cached_plan::WriteSet;
 use crate::registry::SessionInfo;
@@ -179,7 +179,7 @@ impl Session {
     pub(crate) async fn acquire_to_read(
         &mut self,
         shard: ShardId,
-        user_variables: bool,
+        user_variables: UserVariables,
     ) -> Result<&mut branch::Branch, ExecError> {
         self.branches
             .acquire_to_read(&self.worker, &self.client, shard, user_variables)

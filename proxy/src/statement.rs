@@ -40,7 +40,7 @@ async fn dispatch(session: &mut Session, run: Run<'_>) -> ExecResult {
         Plan::Databases(shard) => Box::pin(show::databases::run(session, *shard, run)).await,
         Plan::Variables(shard) => Box::pin(show::variables::run(session, *shard, run)).await,
         Plan::Definition(shard, table) => {
-            Box::pin(show::create_table::run(session, (*shard, table), run)).await
+            Box::pin(show::create_table::run(session, *shard, table, run)).await
         }
         Plan::Trigger(shard) => Box::pin(show::create_trigger::run(session, *shard, run)).await,
         Plan::Routine(shard, database) => {
@@ -108,16 +108,16 @@ async fn run_show(session: &mut Session, listing: &LocalShow, run: Run<'_>) -> E
         LocalShow::Empty(listing) => Ok(show::empty_listing::run(session, *listing, run)),
         LocalShow::Instances => Ok(show::send_result(
             session,
-            &show::instances::rows(session),
+            &show::instances::rows(&session.worker),
             run,
         )),
         LocalShow::Shards => Ok(show::send_result(
             session,
-            &show::shards::rows(session),
+            &show::shards::rows(&session.worker),
             run,
         )),
         LocalShow::ShardedTables => {
-            let set = show::sharded_tables::rows(session, run.catalog)?;
+            let set = show::sharded_tables::rows(&session.client, run.catalog)?;
             Ok(show::send_result(session, &set, run))
         }
         LocalShow::GlobalIndexes(of) => show::global_indexes::run(session, of.as_deref(), run),

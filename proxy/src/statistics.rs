@@ -276,17 +276,19 @@ impl Statistics {
     pub(crate) fn audit(
         &self,
         event: AuditEvent,
-        who: (&str, &SessionInfo),
+        user: &str,
+        session: &SessionInfo,
         what: impl FnOnce() -> AuditDetail,
     ) {
-        self.audit_with(event, who, || (what(), None));
+        self.audit_with(event, user, session, || (what(), None));
     }
 
     /// Like [`Self::audit`], for an event that may describe DML.
     pub(crate) fn audit_with(
         &self,
         event: AuditEvent,
-        who: (&str, &SessionInfo),
+        user: &str,
+        session: &SessionInfo,
         what: impl FnOnce() -> (AuditDetail, Option<DmlDetail>),
     ) {
         let Some(log) = &self.audit else {
@@ -294,10 +296,10 @@ impl Statistics {
         };
         let ((text, error), dml) = what();
         log.put(AuditEntry {
-            session: who.1.id,
+            session: session.id,
             error,
             dml,
-            ..audit_entry(event, who.0, who.1.host.clone(), text)
+            ..audit_entry(event, user, session.host.clone(), text)
         });
     }
 

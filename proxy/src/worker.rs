@@ -20,7 +20,7 @@ pub(crate) mod text_caches;
 mod undo_after_cutover;
 mod undo_invalidation;
 mod undo_maintenance;
-mod undo_setup;
+pub(crate) mod undo_setup;
 mod undo_table_cache;
 mod user_quotas;
 
@@ -162,7 +162,7 @@ impl Worker {
             user_shares: user_quotas::UserShares::new(
                 shared.pool.connections_per_user_percent.clone(),
             ),
-            batching: batching::Batching::new((index, shared.workers)),
+            batching: batching::Batching::new(index, shared.workers),
             plans: RefCell::new(PlanCache::new(PLAN_CACHE_BYTES - input_bytes)),
             input_plan_bytes: Arc::new(Semaphore::new(input_bytes)),
             long_groups: RefCell::default(),

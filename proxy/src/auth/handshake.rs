@@ -139,7 +139,8 @@ pub(crate) async fn log_in(
     let user = authenticate(
         io,
         shared,
-        (&response, &entered.info.host),
+        &response,
+        &entered.info.host,
         &nonce,
         &greeting.plugin,
         over_tls,
@@ -207,9 +208,9 @@ fn check_database(shared: &Shared, user: &LoginUser, database: &str) -> Result<(
     Err(Some(ClientError::unknown_database(database)))
 }
 
-fn denied(user: &str, with_password: bool) -> LoginFailure {
+fn denied(user: &str, auth_data: &[u8]) -> LoginFailure {
     let user = user.to_string();
-    let using_password = if with_password { "YES" } else { "NO" };
+    let using_password = if auth_data.is_empty() { "NO" } else { "YES" };
     Some(
         LoginError::AccessDenied {
             user,
@@ -223,7 +224,8 @@ fn denied(user: &str, with_password: bool) -> LoginFailure {
 pub(crate) async fn authenticate(
     io: &mut ClientIo,
     shared: &Shared,
-    (response, peer): (&HandshakeResponse, &str),
+    response: &HandshakeResponse,
+    peer: &str,
     nonce: &[u8; 20],
     greeted_with: &str,
     over_tls: bool,
@@ -291,7 +293,7 @@ pub(crate) async fn authenticate(
     // Concurrent guesses have all passed the first check.
     login_policy::check_throttle(&user, peer).map_err(throttled)?;
     let refusal = match login_policy::check_lockout(shared, &user, !is_accepted).await {
-        Ok(()) if !is_accepted => denied(&response.user, !auth_data.is_empty()),
+        Ok(()) if !is_accepted => denied(&response.user, auth_data),
         allowed => match allowed.and(login_policy::check(
             shared,
             &user,

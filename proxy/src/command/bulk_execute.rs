@@ -105,7 +105,7 @@ async fn on_one_shard(
         .authorize(run.catalog, &run.plan.privileges)?;
     exec::dispatch::admission::check_safe_update(&session.worker, &run.plan.changes)?;
     exec::dispatch::admission::admit(&session.worker, &mut session.client, run)?;
-    let _using = run.track_catalog_use(session);
+    let _using = run.track_catalog_use(&session.worker, &session.client);
     let request = Request::Bulk(Rc::new(Bulk {
         key: statement_key(
             &session.worker,

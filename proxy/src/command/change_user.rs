@@ -31,17 +31,17 @@ pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let login = tokio::time::timeout(limit, log_in(&mut session.io, &shared, &info, &response));
     let user = match login.await.unwrap_or(Err(None)) {
         Ok(user) => {
-            let who = (&*user.name, &*info);
             let login = AuditEvent::Login;
-            shared.statistics.audit(login, who, Default::default);
+            shared
+                .statistics
+                .audit(login, &user.name, &info, Default::default);
             user
         }
         Err(refused) => {
             if let Some(error) = refused {
                 let why = || (error.to_string(), Some(error.code().number));
                 let refused = AuditEvent::LoginRefused;
-                let who = (&*response.user, &*info);
-                shared.statistics.audit(refused, who, why);
+                shared.statistics.audit(refused, &response.user, &info, why);
                 session.io.put_err(&err_packet(&error));
                 let _ = session.io.flush().await;
             }
@@ -97,15 +97,7 @@ async fn log_in(
         plugin: Some(plugin.to_string()),
         ..response.clone()
     };
-    let user = authenticate(
-        io,
-        shared,
-        (&response, &info.host),
-        &nonce,
-        plugin,
-        over_tls,
-    )
-    .await?;
+    let user = authenticate(io, shared, &response, &info.host, &nonce, plugin, over_tls).await?;
     let max = user.connections_max(shared.config.connections_per_user_max.size());
     if !shared.registry.try_assign_user(info, &user.name, max) {
         let user = user.name.clone();

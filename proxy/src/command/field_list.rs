@@ -3,6 +3,7 @@
 use super::malformed::malformed;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::RelayOptions;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::ClientError;
 use wire::framer::Expect;
@@ -23,7 +24,9 @@ pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
         return Err(ClientError::no_such_table(&db, &table).into());
     }
     let shard = router::plan::shard_of_table(&catalog, &db, &table)?;
-    let branch = session.acquire_to_read(shard, false).await?;
+    let branch = session
+        .acquire_to_read(shard, UserVariables::Unused)
+        .await?;
     branch.conn()?.field_list(body).await?;
     let options = RelayOptions {
         expect: Expect::Columns,

@@ -10,6 +10,7 @@ use crate::ddl::job::partitions;
 use crate::ddl::job::progress::is_transient;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, LoggedIn, Session};
 use crate::users::LoginUser;
 use crate::worker::Worker;
@@ -87,7 +88,7 @@ async fn end_attempt(
     let shared = &session.worker.shared;
     if let Err(error) = &done {
         if matches!(error, JobError::Permanent(_)) && session.client.ddl.lease.is_some() {
-            ownership::abandon_if_unapplied(session, lease).await;
+            ownership::abandon_if_unapplied(&session.worker, lease).await;
         }
         // The job runner no longer waits for a job that has ended.
         if !shared.catalog().jobs.contains_key(&lease.id) {
@@ -105,7 +106,7 @@ async fn open(
 ) -> Session {
     let share = BufferShare::of(worker.shared.buffers.clone());
     let no_wait = Duration::from_secs(1);
-    let mut io = ClientIo::new(NetStream::Detached, share, (no_wait, no_wait));
+    let mut io = ClientIo::new(NetStream::Detached, share, no_wait, no_wait);
     io.capabilities = wire::caps::CLIENT_PROTOCOL_41;
     let login = LoggedIn {
         user,
@@ -144,22 +145,20 @@ async fn resume(session: &mut Session, job: &Job) -> Result<(), JobError> {
 }
 
 fn job_error(session: &Session, error: &ExecError) -> JobError {
-    if may_succeed_later(session, error) {
+    if may_succeed_later(&session.worker, &session.client, error) {
         JobError::Transient(message(error))
     } else {
         JobError::Permanent(message(error))
     }
 }
 
-fn may_succeed_later(session: &Session, error: &ExecError) -> bool {
+fn may_succeed_later(worker: &Worker, client: &ClientState, error: &ExecError) -> bool {
     match error {
         ExecError::Error(error) => {
             let is_exchange = matches!(error.cause(), Cause::Ddl(DdlError::ExchangeInDoubt { .. }));
-            error.class() == ErrorClass::Unavailable
-                && !is_exchange
-                && !session.client.ddl.was_rejected
+            error.class() == ErrorClass::Unavailable && !is_exchange && !client.ddl.was_rejected
         }
         ExecError::Server(err) => is_transient(err),
-        ExecError::Gone => session.worker.shared.registry.is_draining(),
+        ExecError::Gone => worker.shared.registry.is_draining(),
     }
 }

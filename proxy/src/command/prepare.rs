@@ -5,6 +5,7 @@ use crate::command::execute::inline_params;
 use crate::exec;
 use crate::exec::Run;
 use crate::exec::dispatch::prepare_metadata;
+use crate::session::client_io::ClientIo;
 use crate::session::outcome::Conditions;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecResult, Outcome, Session};
@@ -38,7 +39,7 @@ pub(super) async fn run(session: &mut Session, text: &[u8]) -> ExecResult {
     }
     exec::dispatch::admission::check_stale_database(&session.client, &mut session.branches, run)?;
     let prepared = prepare_metadata::describe(session, run).await?;
-    let prepared = prepared.unwrap_or_else(|| local_metadata(session, &plan, &lexed));
+    let prepared = prepared.unwrap_or_else(|| local_metadata(&session.io, &plan, &lexed));
     let id = session.client.statements.next_id();
     // CALL and other statements whose columns are not known yet always send column definitions.
     let caches_metadata = session.io.capabilities & MARIADB_CLIENT_CACHE_METADATA != 0
@@ -69,14 +70,14 @@ pub(super) async fn run(session: &mut Session, text: &[u8]) -> ExecResult {
 }
 
 /// Builds the metadata of a statement that the proxy executes itself: possibly parameters, but no columns.
-fn local_metadata(session: &Session, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
+fn local_metadata(io: &ClientIo, plan: &CachedPlan, lexed: &Lexed) -> Prepared {
     let count = if takes_values(&plan.plan) {
         inline_params::count_placeholders(lexed)
     } else {
         0
     };
     let mut definition = Vec::new();
-    ResultColumn::text("?", 0).encode(&mut definition, session.io.capabilities);
+    ResultColumn::text("?", 0).encode(&mut definition, io.capabilities);
     Prepared {
         params: vec![definition; count],
         ..Prepared::default()

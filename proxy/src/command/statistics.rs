@@ -1,11 +1,17 @@
 //! COM_STATISTICS.
 
-use crate::session::{Outcome, Session};
+use crate::session::Outcome;
+use crate::session::client_io::ClientIo;
+use crate::worker::Worker;
 
 /// Sends the status line that `mysqladmin status` shows.
-pub(super) fn run(session: &mut Session) -> Outcome {
-    let r = &session.worker.shared.registry;
-    let text = format!("Uptime: {}  Threads: {}", r.now_ms() / 1000, r.count());
-    session.io.put(text.as_bytes());
+pub(super) fn run(worker: &Worker, io: &mut ClientIo) -> Outcome {
+    let registry = &worker.shared.registry;
+    let text = format!(
+        "Uptime: {}  Threads: {}",
+        registry.now_ms() / 1000,
+        registry.count()
+    );
+    io.put(text.as_bytes());
     Outcome::quiet()
 }

@@ -139,12 +139,12 @@ impl DdlExecutor<'_> {
             }
             match Box::pin(self.plan_alter(request)).await? {
                 AlterPlan::OnShards(plan) => Box::pin(self.alter_on_shards(request, plan)).await?,
-                AlterPlan::Rebuild(job) => {
+                AlterPlan::Rebuild { job, lock } => {
                     if request.changes_key {
                         // Statements on the views would still be routed by the old key.
                         Box::pin(self.gather_views_of(name)).await?;
                     }
-                    Box::pin(self.rebuild(name, *job)).await?
+                    Box::pin(self.rebuild(name, *job, *lock)).await?
                 }
             }
         }

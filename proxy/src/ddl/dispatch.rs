@@ -11,7 +11,10 @@ use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::transaction::control;
 use crate::exec::{Run, default_shard};
+use crate::session::client_state::ClientState;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::{Placement, ShardId, Table};
 use errors::number::{
     ER_NONUNIQ_TABLE, ER_PARSE_ERROR, ER_SYNTAX_ERROR, ER_UNKNOWN_CHARACTER_SET,
@@ -66,7 +69,7 @@ async fn run_with_retries(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Exe
         Box::pin(rollback_window::close_if_blocking(session, ddl, run, &done)).await?;
     }
     if let Err(error) = &done {
-        ownership::record_client_failure(session, error);
+        ownership::record_client_failure(&session.worker, &session.client, error);
     }
     if session.branches.locked().next().is_none() {
         Box::pin(
@@ -81,7 +84,7 @@ async fn run_with_retries(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Exe
 
 /// Makes one attempt. If the statement must be retried, the reason is left in the session's DDL state.
 async fn run_attempt(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
-    check_sources(session, ddl, run)?;
+    check_sources(&session.client, ddl, run)?;
     if let Some(done) = temporary::run(session, ddl, run).await? {
         return Ok(done);
     }
@@ -128,7 +131,7 @@ async fn run_attempt(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResu
     }
     let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
     if has_query {
-        check_indirect_access(session, run)?;
+        check_indirect_access(&session.worker, &session.client, run)?;
     }
     let mut executor = DdlExecutor::of(session);
     executor.has_query = has_query;
@@ -151,7 +154,7 @@ fn is_repeatable(ddl: &Ddl, run: Run<'_>) -> bool {
 }
 
 /// Refuses a query that reads a table that is still being created, which the shard itself would allow.
-fn check_sources(session: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
+fn check_sources(client: &ClientState, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecError> {
     let (target, query) = match ddl {
         Ddl::CreateTable(t) => (&t.table, t.query),
         Ddl::CreateView { view, query, .. } => (view, Some(*query)),
@@ -160,14 +163,7 @@ fn check_sources(session: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecE
     let tokens = query
         .and_then(|at| run.lexed.tokens.get(at..))
         .unwrap_or_default();
-    match referenced_tables(
-        run.catalog,
-        session.client.database.name(),
-        run.text,
-        tokens,
-    )
-    .pending
-    {
+    match referenced_tables(run.catalog, client.database.name(), run.text, tokens).pending {
         // The statement may be resuming its own job.
         Some(t) if t.table != target.name => {
             Err(ClientError::no_such_table(&t.database, &t.table).into())
@@ -179,17 +175,16 @@ fn check_sources(session: &Session, ddl: &Ddl, run: Run<'_>) -> Result<(), ExecE
 /// Prevents privilege escalation in CREATE TABLE ... SELECT. The query runs with the DDL account, which can
 /// access rows wherever the user has a DDL privilege, so a view or function could reach rows that the user
 /// may not.
-fn check_indirect_access(session: &Session, run: Run<'_>) -> Result<(), ExecError> {
-    let database = session.client.database.name();
+fn check_indirect_access(
+    worker: &Worker,
+    client: &ClientState,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    let database = client.database.name();
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
-    let mut calls = stored_calls(run.text, &run.lexed.tokens, session.worker.flavor.get());
+    let mut calls = stored_calls(run.text, &run.lexed.tokens, worker.flavor.get());
     let is_indirect = calls.next().is_some() || names.tables.iter().any(|t| t.is_view());
-    if is_indirect
-        && !session
-            .client
-            .privileges(run.catalog)?
-            .ddl_implies_row_access()
-    {
+    if is_indirect && !client.privileges(run.catalog)?.ddl_implies_row_access() {
         Err(DdlError::SelectNeedsPrivileges.into())
     } else {
         Ok(())
@@ -227,9 +222,12 @@ async fn check_syntax(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<
         _ => {}
     }
     let text = splices.apply(run.text);
-    let branch = session
-        .branches
-        .acquire(&session.worker, &session.client, shard, false);
+    let branch = session.branches.acquire(
+        &session.worker,
+        &session.client,
+        shard,
+        UserVariables::Unused,
+    );
     let conn = branch.await?.conn()?;
     match conn.prepare(&text).await? {
         Ok(prepared) => conn.queue_close(prepared.id),

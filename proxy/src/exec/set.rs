@@ -51,7 +51,7 @@ pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>
                 (variable_of(a), text)
             };
             let pairs: Vec<_> = list.iter().map(literal).collect();
-            store_settings(session, &pairs)?;
+            store_settings(&session.worker, &mut session.client, &pairs)?;
         }
         None if cross_shard::applies(session, list, run)? => {
             cross_shard::run(session, list, run).await?

@@ -152,9 +152,9 @@ impl Shared {
             (KillKind::Connection, "session killed")
         };
         target.kill(kind);
-        let whose = (&*target.user(), &*target);
         let what = || (what.to_string(), None);
-        self.statistics.audit(AuditEvent::Kill, whose, what);
+        self.statistics
+            .audit(AuditEvent::Kill, &target.user(), &target, what);
         KillOutcome::Done
     }
 

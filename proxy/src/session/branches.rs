@@ -10,6 +10,7 @@ use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
 use super::exec_error::{ExecError, without_account};
 use super::multi_step::Steps;
+use super::settings::UserVariables;
 use super::transaction::{Transaction, TransactionSize};
 use crate::epoch_tracker::EpochGuard;
 use crate::worker::Worker;
@@ -259,7 +260,7 @@ impl Branches {
         worker: &Worker,
         client: &ClientState,
         shard: ShardId,
-        user_variables: bool,
+        user_variables: UserVariables,
     ) -> Result<&mut Branch, ExecError> {
         let write_set = &client.statement.write_set;
         if write_set.borrow().changes_nothing
@@ -340,10 +341,10 @@ impl Branches {
         worker: &Worker,
         client: &ClientState,
         shard: ShardId,
-        user_variables: bool,
+        user_variables: UserVariables,
     ) -> Result<&mut Branch, ExecError> {
         self.check_aborted().await?;
-        if user_variables {
+        if user_variables == UserVariables::Needed {
             self.check_variables(Some(shard))?;
         }
         let xid = self.enlist(worker, client, shard)?;
@@ -364,7 +365,7 @@ impl Branches {
         } else if self.get(shard).is_none() {
             let pool = worker.pool(shard)?;
             let started = Instant::now();
-            let leased = self.lease((worker, client), (shard, &pool), wanted).await;
+            let leased = self.lease(worker, client, shard, &pool, wanted).await;
             client.statement.waited_since(started);
             match leased {
                 Ok(branch) => self.list.push(branch),
@@ -438,14 +439,16 @@ impl Branches {
 
     async fn lease(
         &self,
-        (worker, client): (&Worker, &ClientState),
-        (shard, pool): (ShardId, &Rc<ShardPool>),
+        worker: &Worker,
+        client: &ClientState,
+        shard: ShardId,
+        pool: &Rc<ShardPool>,
         wanted: &Rc<Settings>,
     ) -> Result<Branch, ShardError> {
         let shares = &worker.user_shares;
         let permit = if shares.are_limited() {
             let started = Instant::now();
-            let permit = Box::pin(shares.take(&client.user.name, (shard, pool))).await;
+            let permit = Box::pin(shares.take(&client.user.name, shard, pool)).await;
             client.statement.calls.add_pool_wait(started.elapsed());
             Some(permit?)
         } else {

@@ -30,7 +30,11 @@ struct Compression {
 }
 
 /// A position in the output queue, and the sequence number of the packet there.
-pub(crate) type OutputMark = (usize, u8);
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct OutputMark {
+    pub offset: usize,
+    pub seq: u8,
+}
 
 /// The reason why no more commands can be read.
 #[derive(Debug)]
@@ -92,7 +96,8 @@ impl ClientIo {
     pub(crate) fn new(
         stream: NetStream,
         share: BufferShare,
-        (write_timeout, read_timeout): (Duration, Duration),
+        write_timeout: Duration,
+        read_timeout: Duration,
     ) -> Self {
         Self {
             stream,
@@ -308,13 +313,16 @@ impl ClientIo {
 
     /// Returns the current end of the output queue. The mark is valid until the queue is flushed.
     pub(crate) fn mark(&self) -> OutputMark {
-        (self.out.len(), self.seq)
+        OutputMark {
+            offset: self.out.len(),
+            seq: self.seq,
+        }
     }
 
     /// Discards everything queued after a mark.
-    pub(crate) fn rewind(&mut self, (len, seq): OutputMark) {
-        self.out.truncate(len);
-        self.seq = seq;
+    pub(crate) fn rewind(&mut self, mark: OutputMark) {
+        self.out.truncate(mark.offset);
+        self.seq = mark.seq;
     }
 
     /// Queues bytes that are already framed as packets.

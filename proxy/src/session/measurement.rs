@@ -134,8 +134,7 @@ impl Session {
             ((text, measurement.error), Some(DmlDetail { tables, rows }))
         };
         let statistics = &self.worker.shared.statistics;
-        let who = (measurement.user, &*self.client.info);
-        statistics.audit_with(AuditEvent::Dml, who, what);
+        statistics.audit_with(AuditEvent::Dml, measurement.user, &self.client.info, what);
     }
 
     /// Writes a statement's measurements to the trace, audit log, statistics and slow log.
@@ -152,8 +151,7 @@ impl Session {
         }
         if let Some(event) = running.event {
             let what = || (digest_text_of(running.digest.as_deref()), measurement.error);
-            let who = (measurement.user, &*self.client.info);
-            statistics.audit(event, who, what);
+            statistics.audit(event, measurement.user, &self.client.info, what);
         } else if let Some(audited) = &running.audited {
             self.audit_dml(audited, &measurement);
         }

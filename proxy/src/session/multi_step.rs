@@ -107,7 +107,9 @@ impl Steps {
     /// the operation uses, which is closed on failure.
     pub(crate) async fn wait<T>(
         &self,
-        (worker, io, info): (&Worker, &ClientIo, &SessionInfo),
+        worker: &Worker,
+        io: &ClientIo,
+        info: &SessionInfo,
         scratch: Option<ServerThread>,
         work: impl Future<Output = Result<T, ExecError>>,
     ) -> Result<T, ExecError> {

@@ -80,11 +80,6 @@ impl Outcome {
         }
     }
 
-    /// Returns the rows of a query's result, and the bytes that the shards sent for it.
-    pub(crate) fn output(&self) -> (u64, usize) {
-        (self.rows_sent.or(self.found_rows).unwrap_or(0), self.bytes)
-    }
-
     /// Returns the outcome of a statement that leaves ROW_COUNT() and the warnings unchanged.
     pub(crate) fn quiet() -> Self {
         Self::default()

@@ -1,5 +1,6 @@
 //! A session's influence on the plans of cross-shard reads, and the profile of EXPLAIN ANALYZE SHARD.
 
+use super::outcome::Outcome;
 use catalog::ShardId;
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
@@ -94,16 +95,17 @@ impl Profile {
     }
 
     /// Records that an operator has produced `rows` from `bytes` of these shards.
-    pub(crate) fn leave(
-        &self,
-        operator: Profiled,
-        shards: &[ShardId],
-        (rows, bytes): (u64, usize),
-    ) {
+    pub(crate) fn leave(&self, operator: Profiled, shards: &[ShardId], rows: u64, bytes: usize) {
         self.end(operator, |node| {
             node.shards = shards.to_vec();
             node.output = Some((rows, bytes));
         });
+    }
+
+    /// Records that an operator has produced the result of a query.
+    pub(crate) fn leave_with_outcome(&self, operator: Profiled, outcome: &Outcome) {
+        let rows = outcome.rows_sent.or(outcome.found_rows).unwrap_or(0);
+        self.leave(operator, &outcome.shards, rows, outcome.bytes);
     }
 
     /// Records that an operator has given up.

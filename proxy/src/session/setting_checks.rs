@@ -1,7 +1,8 @@
 //! Validates and stores session settings.
 
-use super::Session;
+use super::client_state::ClientState;
 use super::exec_error::ExecError;
+use crate::worker::Worker;
 use errors::SettingError;
 use shard::Settings;
 use sql::LexMode;
@@ -51,15 +52,16 @@ pub(crate) fn check_supported(settings: &Settings) -> Result<(), ExecError> {
 
 /// Stores settings in the session. Each connection receives them with its next statement.
 pub(crate) fn store_settings(
-    session: &mut Session,
+    worker: &Worker,
+    client: &mut ClientState,
     pairs: &[(String, String)],
 ) -> Result<(), ExecError> {
-    let mut settings = (*session.client.settings.all).clone();
+    let mut settings = (*client.settings.all).clone();
     for (name, value) in pairs {
         settings.set(name, value);
     }
     check_size(&settings)?;
-    session.client.settings.put(&session.worker, settings);
+    client.settings.put(worker, settings);
     Ok(())
 }
 

@@ -10,6 +10,25 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use wire::session_state::Tracking;
 
+/// Whether a request needs the session's user variables on its connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum UserVariables {
+    /// The request may use them.
+    Needed,
+    /// The system variables suffice.
+    Unused,
+}
+
+impl UserVariables {
+    pub(crate) fn needed_if(is_needed: bool) -> Self {
+        if is_needed {
+            Self::Needed
+        } else {
+            Self::Unused
+        }
+    }
+}
+
 /// The settings of a session. They are interned per worker, so equal settings can be compared by pointer.
 #[derive(Debug)]
 pub(crate) struct SessionSettings {
@@ -68,7 +87,7 @@ impl SessionSettings {
     }
 
     /// Returns the session's `timestamp`, or else the current time, in Unix seconds.
-    fn now_s(&self) -> Option<i64> {
+    pub(crate) fn now_s(&self) -> Option<i64> {
         let set = match self.all.get("timestamp") {
             Some(text) => text.parse::<f64>().ok()?,
             None => 0.0,
@@ -185,11 +204,10 @@ impl SessionSettings {
 
     /// Returns the settings that a statement's connection needs. User variables are included only if it reads
     /// them.
-    pub(crate) fn wanted(&self, user_variables: bool) -> &Rc<Settings> {
-        if user_variables {
-            &self.all
-        } else {
-            &self.plain
+    pub(crate) fn wanted(&self, user_variables: UserVariables) -> &Rc<Settings> {
+        match user_variables {
+            UserVariables::Needed => &self.all,
+            UserVariables::Unused => &self.plain,
         }
     }
 }

@@ -5,6 +5,7 @@ use super::exec_error::ExecError;
 use super::statement_context::StatementContext;
 use crate::cached_plan::WriteSet;
 use crate::worker::Worker;
+use crate::worker::undo_setup::WhenTableBusy;
 use catalog::{ShardId, TableName};
 use errors::TransactionError;
 use router::plan::ddl::steps::shards_of;
@@ -30,11 +31,15 @@ impl Branches {
         let children = Self::cascade_targets(worker, &statement.write_set.borrow(), shard);
         let mut logged_children = Vec::new();
         for table in tables.iter().chain(&children) {
-            let mut setup = worker.ensure_undo_log(shard, table, true).await;
+            let mut setup = worker
+                .ensure_undo_log(shard, table, WhenTableBusy::Yield)
+                .await;
             if matches!(setup, Ok(UndoSetup::Busy(_))) {
                 // This transaction may be what is using the table; a retry will find the undo log ready.
                 self.rollback_all().await;
-                setup = worker.ensure_undo_log(shard, table, false).await;
+                setup = worker
+                    .ensure_undo_log(shard, table, WhenTableBusy::Wait)
+                    .await;
                 let why = match setup {
                     Ok(UndoSetup::Busy(why)) => why,
                     Err(e) => e.to_string(),

@@ -5,6 +5,7 @@
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::RelayOptions;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Privilege, PrivilegeSet, ShardId};
 use shard::ConnClass;
@@ -12,11 +13,11 @@ use shard::account::AccountId;
 
 /// Returns true if the user may define routines in the database, or read all databases.
 fn may_see_body(
-    session: &Session,
+    client: &ClientState,
     database: Option<&str>,
     run: Run<'_>,
 ) -> Result<bool, ExecError> {
-    let grants = session.client.privileges(run.catalog)?;
+    let grants = client.privileges(run.catalog)?;
     let defines = PrivilegeSet::of(&[Privilege::CreateRoutine, Privilege::AlterRoutine]);
     Ok(grants.global().has(Privilege::Select)
         || database.is_some_and(|d| grants.on_database(d).has_any(defines)))
@@ -30,7 +31,7 @@ pub(crate) async fn run(
     run: Run<'_>,
 ) -> ExecResult {
     let pool = session.worker.ready_pool(shard).await?;
-    let class = if may_see_body(session, database, run)? {
+    let class = if may_see_body(&session.client, database, run)? {
         ConnClass {
             account: AccountId::OWN,
             ..session.client.class

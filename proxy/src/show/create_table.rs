@@ -4,6 +4,7 @@
 use super::send_result;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecResult, Session};
 use catalog::{ShardId, Table};
 use schema::foreign_key_text::with_unenforced_keys;
@@ -11,8 +12,8 @@ use schema::rule_clause::shard_by_clause;
 
 /// Returns true if the proxy can modify the result. Results in a character set other than UTF-8, and results
 /// of prepared statements, are passed through unchanged.
-pub(super) fn can_modify_result(session: &Session, run: Run<'_>) -> bool {
-    let settings = &session.client.settings.all;
+pub(super) fn can_modify_result(client: &ClientState, run: Run<'_>) -> bool {
+    let settings = &client.settings.all;
     let charset = settings
         .get("character_set_results")
         .map(|c| c.trim_matches('\''));
@@ -24,10 +25,11 @@ pub(super) fn can_modify_result(session: &Session, run: Run<'_>) -> bool {
 /// Runs the statement on the session's own connection, since a temporary table may shadow the name.
 pub(crate) async fn run(
     session: &mut Session,
-    (shard, table): (ShardId, &Table),
+    shard: ShardId,
+    table: &Table,
     run: Run<'_>,
 ) -> ExecResult {
-    if !can_modify_result(session, run) || shard_by_clause(run.catalog, table).is_none() {
+    if !can_modify_result(&session.client, run) || shard_by_clause(run.catalog, table).is_none() {
         return leased::run(session, shard, None, run).await;
     }
     let mut set = leased::query_rows(session, shard, &String::from_utf8_lossy(run.text)).await?;

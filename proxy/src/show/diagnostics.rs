@@ -1,6 +1,7 @@
 //! SHOW WARNINGS, SHOW ERRORS and their counts.
 
 use crate::exec::Run;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::fetch;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use errors::ReadError;
@@ -24,7 +25,7 @@ pub(crate) async fn run(
     if matches!(request, DiagnosticsKind::Warnings | DiagnosticsKind::Errors) {
         refetch_warnings(session).await?;
     }
-    let set = rows(session, request, limit(run))?;
+    let set = rows(&session.client, request, run)?;
     let outcome = super::send_result(session, &set, run);
     if matches!(
         request,
@@ -94,23 +95,23 @@ fn limit(run: Run<'_>) -> (usize, usize) {
 }
 
 fn rows(
-    session: &Session,
+    client: &ClientState,
     request: DiagnosticsKind,
-    (skip, count): (usize, usize),
+    run: Run<'_>,
 ) -> Result<ResultSet, ExecError> {
     let mut set = ResultSet::default();
-    let d = &session.client.last.diagnostics;
+    let diagnostics = &client.last.diagnostics;
     match request {
         DiagnosticsKind::WarningCount => {
             set.columns = vec![count_column("@@session.warning_count")];
-            set.row([d.count().to_string()]);
+            set.row([diagnostics.count().to_string()]);
         }
         DiagnosticsKind::ErrorCount => {
             set.columns = vec![count_column("@@session.error_count")];
-            set.row([d.errors().to_string()]);
+            set.row([diagnostics.errors().to_string()]);
         }
         DiagnosticsKind::Warnings | DiagnosticsKind::Errors => {
-            if d.unfetched > 0 {
+            if diagnostics.unfetched > 0 {
                 return Err(ReadError::WarningsUnavailable.into());
             }
             let mut code = ResultColumn::number("Code", true);
@@ -122,7 +123,8 @@ fn rows(
             };
             set.columns = vec![text("Level", 7), code, text("Message", 512)];
             let wanted = |level: &str| request == DiagnosticsKind::Warnings || level == "Error";
-            let conditions = d.conditions.iter().filter(|c| wanted(&c.0));
+            let conditions = diagnostics.conditions.iter().filter(|c| wanted(&c.0));
+            let (skip, count) = limit(run);
             for (level, code, text) in conditions.skip(skip).take(count) {
                 set.row([level.clone(), code.clone(), text.clone()]);
             }

@@ -50,7 +50,7 @@ pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
         planned.plan = Plan::Refuse(refusal);
     }
     let mut cx = run.route_context(session);
-    cx.args.context = session.client.settings.value_context(&session.worker, true);
+    cx.args.context.now_s = session.client.settings.now_s();
     cx.session.choice = choice;
     cx.args.text = text;
     cx.args.tokens = &lexed.tokens;
@@ -131,7 +131,7 @@ async fn analyze(session: &mut Session, text: &[u8], run: Run<'_>) -> ExecResult
     let done = run_substitute(session, text, run.with_sink(&DiscardSink)).await;
     if let Ok(outcome) = &done {
         let profile = &session.client.statement.profile;
-        profile.leave(profiled, &outcome.shards, outcome.output());
+        profile.leave_with_outcome(profiled, outcome);
     }
     let nodes = session.client.statement.profile.finish();
     done?.into_result()?;

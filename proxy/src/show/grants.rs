@@ -2,6 +2,7 @@
 
 use super::send_result;
 use crate::exec::Run;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, Privilege, UserName};
@@ -12,17 +13,17 @@ use wire::resultset::ResultSet;
 
 /// Returns the account that a statement names, if the session may see it.
 fn visible_account(
-    session: &Session,
+    client: &ClientState,
     catalog: &Catalog,
     of: &NamedUser,
 ) -> Result<UserName, ExecError> {
-    let own = session.client.user.account();
+    let own = client.user.account();
     let account = account_name(of, &own);
-    let grants = session.client.privileges(catalog)?;
+    let grants = client.privileges(catalog)?;
     let key = account.key();
     let own_roles = catalog
         .user(&own)
-        .filter(|_| session.client.user.is_catalog_user())
+        .filter(|_| client.user.is_catalog_user())
         .map(|user| user.roles.keys());
     let is_own = account == own
         || catalog
@@ -41,7 +42,7 @@ fn visible_account(
 
 /// Sends the statement that creates the account `of`, without its password.
 pub(crate) fn create_user(session: &mut Session, of: &NamedUser, run: Run<'_>) -> ExecResult {
-    let account = visible_account(session, run.catalog, of)?;
+    let account = visible_account(&session.client, run.catalog, of)?;
     let policy = match run.catalog.user(&account).filter(|user| !user.is_role) {
         _ if session.worker.shared.users.is_config_user(&account.key()) => LoginPolicy::default(),
         Some(user) => user.policy.clone(),
@@ -69,7 +70,7 @@ pub(crate) fn run(
 ) -> ExecResult {
     let catalog = run.catalog;
     let mariadb = session.worker.flavor.get().mariadb;
-    let account = visible_account(session, catalog, of)?;
+    let account = visible_account(&session.client, catalog, of)?;
     let key = account.key();
     let user = catalog.user(&account);
     let rows = match user {

@@ -1,11 +1,11 @@
 //! SHOW INSTANCES.
 
-use crate::session::Session;
+use crate::worker::Worker;
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 /// Lists the primary and the replicas of each shard, as this proxy observes them.
-pub(crate) fn rows(session: &Session) -> ResultSet {
+pub(crate) fn rows(worker: &Worker) -> ResultSet {
     let names = [
         "Instance",
         "Shard",
@@ -20,8 +20,8 @@ pub(crate) fn rows(session: &Session) -> ResultSet {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[4] = ResultColumn::number("Port", true);
-    let shared = &session.worker.shared;
-    let catalog = session.worker.catalog();
+    let shared = &worker.shared;
+    let catalog = worker.catalog();
     for shard in catalog.shards.values() {
         for instance in shard.instances() {
             let seen = shared

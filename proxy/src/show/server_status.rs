@@ -4,9 +4,13 @@ use super::{filter_clause, send_partial_result};
 use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::{Run, default_shard};
 use crate::session::branch::Branch;
+use crate::session::branches::Branches;
+use crate::session::client_io::ClientIo;
+use crate::session::client_state::ClientState;
 use crate::session::counters::{CountedBy, Counters};
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use futures_util::future::join_all;
 use router::plan::utility::listing;
@@ -41,9 +45,9 @@ pub(crate) async fn run(
         apply_session_status(session, &mut all, &mut missing).await?
     };
     if like.is_none() && !filter.is_empty() {
-        let done =
-            run_substitute(session, where_text(session, &all, &filter).as_bytes(), run).await;
-        leave_out(session, &readings).await?;
+        let text = where_text(&session.client, &all, &filter);
+        let done = run_substitute(session, text.as_bytes(), run).await;
+        leave_out(&mut session.branches, &readings).await?;
         return done;
     }
     let mut set = ResultSet::with_text_columns(&["Variable_name", "Value"]);
@@ -73,7 +77,7 @@ async fn global_status(
     missing: &mut Diagnostics,
 ) -> Result<StatusVariables, ExecError> {
     let first = default_shard(session, run.catalog)?;
-    let mut all = query_shard(session, first, like).await?;
+    let mut all = query_shard(&session.worker, &session.client, first, like).await?;
     if run.catalog.shards.len() > 1 {
         // Hide the binlog position: a dump would record one shard's as that of the whole cluster.
         all.0
@@ -83,8 +87,10 @@ async fn global_status(
         return Ok(all);
     }
     let others = run.catalog.shards.iter().filter(|(id, _)| **id != first);
-    let queries =
-        others.map(async |(id, shard)| (&shard.name, query_shard(session, *id, like).await));
+    let queries = others.map(async |(id, shard)| {
+        let status = query_shard(&session.worker, &session.client, *id, like).await;
+        (&shard.name, status)
+    });
     for (name, result) in join_all(queries).await {
         match result {
             Ok(part) => all.add(&part),
@@ -98,14 +104,13 @@ async fn global_status(
 }
 
 async fn query_shard(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     shard: ShardId,
     like: Option<&str>,
 ) -> Result<StatusVariables, ExecError> {
-    let settings = &session.client.settings.plain;
-    let leasing = session
-        .worker
-        .lease(shard, session.client.class, settings, None);
+    let settings = &client.settings.plain;
+    let leasing = worker.lease(shard, client.class, settings, None);
     Ok(leasing.await?.conn()?.counted(Scope::Global, like).await?)
 }
 
@@ -137,7 +142,9 @@ async fn apply_session_status(
     for (name, value) in &mut all.0 {
         match CountedBy::of(name) {
             None => {}
-            Some(CountedBy::Proxy) => *value = proxy_value(session, name, value),
+            Some(CountedBy::Proxy) => {
+                *value = proxy_value(&session.io, &session.client, name, value)
+            }
             Some(CountedBy::Connections) => {
                 let counted = sum.as_ref().and_then(|sum| sum.get(name));
                 *value = counted.map_or_else(|| zero_like(value), str::to_string);
@@ -155,15 +162,15 @@ fn zero_like(value: &str) -> String {
     }
 }
 
-fn proxy_value(session: &Session, name: &str, value: &str) -> String {
-    let counters = &session.client.counters;
-    let (received, sent) = session.io.bytes();
-    let tls = session.io.stream.tls();
+fn proxy_value(io: &ClientIo, client: &ClientState, name: &str, value: &str) -> String {
+    let counters = &client.counters;
+    let (received, sent) = io.bytes();
+    let tls = io.stream.tls();
     match name {
         "Questions" => counters.questions.to_string(),
         "Bytes_received" => (received - counters.bytes_before.0).to_string(),
         "Bytes_sent" => (sent - counters.bytes_before.1).to_string(),
-        "Compression" if session.io.is_compressed() => "ON".to_string(),
+        "Compression" if io.is_compressed() => "ON".to_string(),
         "Compression" => "OFF".to_string(),
         "Ssl_cipher" => tls.map(|t| t.cipher).unwrap_or_default(),
         "Ssl_version" => tls.map(|t| t.version.to_string()).unwrap_or_default(),
@@ -177,8 +184,8 @@ fn proxy_value(session: &Session, name: &str, value: &str) -> String {
     }
 }
 
-fn where_text(session: &Session, all: &StatusVariables, filter: &str) -> String {
-    let mode = session.client.settings.mode;
+fn where_text(client: &ClientState, all: &StatusVariables, filter: &str) -> String {
+    let mode = client.settings.mode;
     let row = |(name, value): &(String, String)| {
         let name = quote_string_in(name, mode);
         let value = quote_string_in(value, mode);
@@ -189,10 +196,10 @@ fn where_text(session: &Session, all: &StatusVariables, filter: &str) -> String 
 
 /// Excludes the filtering query from the session's counters: on a server, SHOW STATUS counts only itself.
 async fn leave_out(
-    session: &mut Session,
+    branches: &mut Branches,
     readings: &[(ShardId, StatusVariables)],
 ) -> Result<(), ExecError> {
-    for branch in session.branches.iter_mut().filter(|b| b.is_counted()) {
+    for branch in branches.iter_mut().filter(|b| b.is_counted()) {
         let before = readings.iter().find(|(shard, _)| *shard == branch.shard);
         match before {
             Some((_, before)) => branch.exclude_from_counters(before).await?,

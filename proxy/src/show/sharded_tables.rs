@@ -1,12 +1,13 @@
 //! SHOW SHARDED TABLES.
 
-use crate::session::{ExecError, Session};
+use crate::session::ExecError;
+use crate::session::client_state::ClientState;
 use catalog::Catalog;
 use router::bind::explain::placement_text;
 use wire::resultset::ResultSet;
 
 /// Lists the tables in the catalog that the user may see, with their placement.
-pub(crate) fn rows(session: &Session, catalog: &Catalog) -> Result<ResultSet, ExecError> {
+pub(crate) fn rows(client: &ClientState, catalog: &Catalog) -> Result<ResultSet, ExecError> {
     let names = [
         "Database",
         "Table",
@@ -19,7 +20,7 @@ pub(crate) fn rows(session: &Session, catalog: &Catalog) -> Result<ResultSet, Ex
     ];
     let mut set = ResultSet::with_text_columns(&names);
     for t in catalog.visible_tables() {
-        if !session.client.can_see_table(catalog, &t.name)? {
+        if !client.can_see_table(catalog, &t.name)? {
             continue;
         }
         let (kind, key, shards) = placement_text(catalog, &t.placement);

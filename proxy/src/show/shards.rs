@@ -1,12 +1,12 @@
 //! SHOW SHARDS.
 
-use crate::session::Session;
+use crate::worker::Worker;
 use shard::HealthStatus;
 use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 /// Lists the shards with their health and this worker's connection pool counts.
-pub(crate) fn rows(session: &Session) -> ResultSet {
+pub(crate) fn rows(worker: &Worker) -> ResultSet {
     let names = [
         "Shard",
         "Host",
@@ -19,9 +19,9 @@ pub(crate) fn rows(session: &Session) -> ResultSet {
     ];
     let mut set = ResultSet::with_text_columns(&names);
     set.columns[2] = ResultColumn::number("Port", true);
-    let counts = session.worker.pool_counts();
-    let handles = session.worker.shared.shards();
-    for shard in session.worker.catalog().shards.values() {
+    let counts = worker.pool_counts();
+    let handles = worker.shared.shards();
+    for shard in worker.catalog().shards.values() {
         let health = handles.get(&shard.name).map(|h| &h.health);
         let detail = health.map(|h| h.detail()).unwrap_or_default();
         let state = match health {

@@ -11,7 +11,7 @@ const TRACKING: &str = "session_track_";
 
 /// Returns the shard's result, with the client's own values of those variables.
 pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
-    if !can_modify_result(session, run) {
+    if !can_modify_result(&session.client, run) {
         return leased::run(session, shard, None, run).await;
     }
     let mut set = leased::query_rows(session, shard, &String::from_utf8_lossy(run.text)).await?;

@@ -8,8 +8,12 @@ use crate::exec::backend::leased;
 use crate::exec::dispatch::admission::{Executor, check_safe_update};
 use crate::exec::transaction::procedure_check;
 use crate::session::branch::Branch;
+use crate::session::branches::Branches;
+use crate::session::client_state::ClientState;
 use crate::session::prepared_statements::{PreparedText, TextLocation};
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::ShardId;
 use errors::PrepareError;
 use router::parse::tokens::is_word;
@@ -60,13 +64,20 @@ pub(super) async fn prepare(
     run: Run<'_>,
 ) -> ExecResult {
     // The previous statement of this name is deallocated, even if the new one fails to prepare.
-    let name = forget_prepared(session, run, 1);
+    let name = forget_prepared(&mut session.client, &mut session.branches, run, 1);
     let inner = text_of(session, literal, run).await?;
     let lexed = session.lex(inner.as_bytes())?;
     let ctx = session.client.plan_context(&session.worker, run.catalog);
     let planned = PlannedStatement::of(ctx, inner.as_bytes(), &lexed);
     session.client.authorize(run.catalog, &planned.privileges)?;
-    let fixed = fixed_shard(session, &planned, inner.as_bytes(), &lexed, run)?;
+    let fixed = fixed_shard(
+        &session.worker,
+        &session.client,
+        &planned,
+        inner.as_bytes(),
+        &lexed,
+        run,
+    )?;
     let name = name.ok_or_else(|| Refusal::syntax("expected a statement name after PREPARE"))?;
     session
         .client
@@ -85,7 +96,12 @@ pub(super) async fn prepare(
     };
     let branch = session
         .branches
-        .acquire(&session.worker, &session.client, shard, true)
+        .acquire(
+            &session.worker,
+            &session.client,
+            shard,
+            UserVariables::Needed,
+        )
         .await?;
     branch.pins.sql_prepare = true;
     branch.prepared_names.push(name.clone());
@@ -97,7 +113,8 @@ pub(super) async fn prepare(
 
 /// Returns the shard that runs the statement for all parameter values, if there is one.
 fn fixed_shard(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     planned: &PlannedStatement,
     text: &[u8],
     lexed: &Lexed,
@@ -111,16 +128,14 @@ fn fixed_shard(
         Plan::Query(_) if planned.flags.needs_text_protocol => Ok(None),
         Plan::List(list) if list.of_triggers => Ok(None),
         Plan::List(list) => Ok(list.others.is_empty().then_some(list.default_shard)),
-        Plan::Databases(shard) if !session.client.user.is_catalog_user() => Ok(Some(*shard)),
+        Plan::Databases(shard) if !client.user.is_catalog_user() => Ok(Some(*shard)),
         Plan::Local(_) | Plan::Ddl(_) | Plan::Databases(_) | Plan::Routine(..) => Ok(None),
         Plan::Query(f) => Ok(match &f.target {
             Target::Fixed(shard) => Some(*shard),
             // Parameter values are not known yet, and a later USE must not change the target, so neither may
             // determine the shard.
             Target::Schema(need) if !need.depends_on_database() => {
-                let args = session
-                    .client
-                    .args(&session.worker.text_keys, text, &lexed.tokens, &[]);
+                let args = client.args(&worker.text_keys, text, &lexed.tokens, &[]);
                 Some(need.shard(run.catalog, &args)?)
             }
             _ => None,
@@ -149,7 +164,7 @@ pub(super) async fn execute_prepared(
         if executes {
             return emulated_prepare::execute(session, &known, run, statement).await;
         }
-        forget_prepared(session, run, 2);
+        forget_prepared(&mut session.client, &mut session.branches, run, 2);
         return Ok(session.ok(run.more));
     }
     let knows = |b: &&Branch| name.as_ref().is_some_and(|n| b.prepared_names.contains(n));
@@ -165,7 +180,7 @@ pub(super) async fn execute_prepared(
     let used = match name {
         Some(name) if executes => revalidate(session, &name, shard, run).await?,
         _ => {
-            forget_prepared(session, run, 2);
+            forget_prepared(&mut session.client, &mut session.branches, run, 2);
             session.client.statement.write_set.get_mut().changes_nothing = !executes;
             None
         }
@@ -212,10 +227,18 @@ async fn revalidate(
     session.client.note_audited(&plan);
     session.client.authorize(run.catalog, &plan.privileges)?;
     check_safe_update(&session.worker, &plan.changes)?;
-    let using = run.track_catalog_use(session);
+    let using = run.track_catalog_use(&session.worker, &session.client);
     let epoch = run.catalog.epoch;
     if known.location != (TextLocation::Server { epoch }) {
-        if fixed_shard(session, &plan, text, run.lexed, run)? != Some(shard) {
+        if fixed_shard(
+            &session.worker,
+            &session.client,
+            &plan,
+            text,
+            run.lexed,
+            run,
+        )? != Some(shard)
+        {
             return Err(PrepareError::NeedsPrepare.into());
         }
         if let Some(known) = session.client.statements.texts.get_mut(name) {
@@ -229,13 +252,18 @@ async fn revalidate(
 }
 
 /// Removes the prepared statement named at token `at` from the session, and returns its name.
-fn forget_prepared(session: &mut Session, run: Run<'_>, at: usize) -> Option<String> {
+fn forget_prepared(
+    client: &mut ClientState,
+    branches: &mut Branches,
+    run: Run<'_>,
+    at: usize,
+) -> Option<String> {
     let name = prepared_name(run, at);
-    for branch in session.branches.iter_mut() {
+    for branch in branches.iter_mut() {
         branch.prepared_names.retain(|n| Some(n) != name.as_ref());
     }
     if let Some(name) = &name {
-        session.client.statements.texts.remove(name);
+        client.statements.texts.remove(name);
     }
     name
 }

@@ -9,7 +9,9 @@ use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::prepare_metadata;
 use crate::exec::session_state::prepare_context;
 use crate::exec::{Run, default_shard};
+use crate::session::client_state::ClientState;
 use crate::session::prepared_statements::PreparedText;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::ShardId;
 use errors::PrepareError;
@@ -132,17 +134,17 @@ pub(super) async fn using_values(
     }
     values
         .iter()
-        .try_for_each(|value| check_charset_safe(session, value))?;
+        .try_for_each(|value| check_charset_safe(&session.client, value))?;
     Ok(values)
 }
 
 /// Refuses a string that would not survive as a literal: a quote or backslash could be the second byte of a
 /// character, or the client's character set could lack characters that the connection's has.
-fn check_charset_safe(session: &Session, value: &ParameterValue) -> Result<(), PrepareError> {
+fn check_charset_safe(client: &ClientState, value: &ParameterValue) -> Result<(), PrepareError> {
     let (ParameterValue::Text(bytes) | ParameterValue::Bytes(bytes)) = value else {
         return Ok(());
     };
-    let charset = session.client.settings.all.client_charset();
+    let charset = client.settings.all.client_charset();
     let is_text = matches!(value, ParameterValue::Text(_));
     let may_have_lost = is_text && charset != "utf8mb4" && bytes.contains(&b'?');
     if may_have_lost || !bytes.is_ascii() && !wire::charset::is_ascii_safe(charset) {
@@ -177,6 +179,8 @@ pub(super) async fn shard_with_variables(
         Some(branch) => branch.shard,
         None => default_shard(session, run.catalog)?,
     };
-    session.acquire_to_read(shard, true).await?;
+    session
+        .acquire_to_read(shard, UserVariables::Needed)
+        .await?;
     Ok(shard)
 }

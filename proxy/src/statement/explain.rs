@@ -8,6 +8,7 @@ use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::read::gather::shard_query::ShardQuery;
 use crate::exec::{Run, any_shard};
 use crate::session::cancellation::StatementCanceller;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show;
 use catalog::{Catalog, ShardId};
@@ -90,11 +91,10 @@ pub(super) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
     for part in parts {
         let text = [words, &part.text].concat();
         for shard in part.shards {
-            let query = (&text[..], &part.params[..]);
             let (columns, rows) = if is_locked {
-                explain_under_locks(session, shard, query, run).await?
+                explain_under_locks(session, shard, &text, &part.params, run).await?
             } else {
-                explain_on_shard(session, shard, query, run).await?
+                explain_on_shard(session, shard, &text, &part.params, run).await?
             };
             let mut plan = leased::decode_lossy(columns, rows);
             if out.columns.is_empty() {
@@ -131,7 +131,8 @@ fn gather_reads(route: &GatherRoute, catalog: &Catalog) -> Vec<ShardSql> {
 async fn explain_on_shard(
     session: &Session,
     shard: ShardId,
-    (text, params): (&[u8], &[u16]),
+    text: &[u8],
+    params: &[u16],
     run: Run<'_>,
 ) -> Result<TextResult, ExecError> {
     let mut lease = session.lease_aside(shard).await?;
@@ -143,7 +144,7 @@ async fn explain_on_shard(
     }
     // ANALYZE runs as long as the statement it explains.
     let ending = StatementCanceller::with_client(login, conn.thread_id);
-    let result = query_plan(conn, (text, params), run);
+    let result = query_plan(conn, text, params, run);
     Ok(ending
         .wait(&session.io, &session.client.info, result)
         .await?)
@@ -153,16 +154,17 @@ async fn explain_on_shard(
 async fn explain_under_locks(
     session: &mut Session,
     shard: ShardId,
-    query: (&[u8], &[u16]),
+    text: &[u8],
+    params: &[u16],
     run: Run<'_>,
 ) -> Result<TextResult, ExecError> {
     if session.branches.locked().all(|locked| locked != shard) {
         // The shard would not report this error, because it holds no locks at all.
         return Err(WriteError::NotLocked.into());
     }
-    let variables = run.plan.flags.reads_user_variables;
+    let variables = UserVariables::needed_if(run.plan.flags.reads_user_variables);
     session.acquire_to_read(shard, variables).await?;
-    let explain = async |conn: &mut ServerConn| query_plan(conn, query, run).await;
+    let explain = async |conn: &mut ServerConn| query_plan(conn, text, params, run).await;
     let result = leased::run_command(session, shard, explain).await;
     let result = result.map_err(ExecError::from);
     session.branches.after_steps(&session.client, result).await
@@ -170,7 +172,8 @@ async fn explain_under_locks(
 
 async fn query_plan(
     conn: &mut ServerConn,
-    (text, params): (&[u8], &[u16]),
+    text: &[u8],
+    params: &[u16],
     run: Run<'_>,
 ) -> Result<TextResult, ShardError> {
     if let Some(bound) = run.bound.filter(|_| !params.is_empty()) {

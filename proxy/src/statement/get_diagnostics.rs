@@ -1,6 +1,7 @@
 //! GET DIAGNOSTICS: copies items from the previous statement's diagnostics area into user variables.
 
 use crate::exec::Run;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Outcome, Session, setting_checks};
 use crate::show;
 use errors::{ReadError, sqlstate_of};
@@ -20,14 +21,16 @@ pub(super) async fn run(
         GetDiagnostics::Statement(items) => {
             let values = items
                 .iter()
-                .map(|(name, item)| (variable(name), statement_item(session, *item)));
+                .map(|(name, item)| (variable(name), statement_item(&session.client, *item)));
             let values: Vec<_> = values.collect();
-            setting_checks::store_settings(session, &values)?;
+            setting_checks::store_settings(&session.worker, &mut session.client, &values)?;
         }
         GetDiagnostics::Condition(number, items) => {
             show::diagnostics::refetch_warnings(session).await?;
             match values_of(session, number, items)? {
-                Some(values) => setting_checks::store_settings(session, &values)?,
+                Some(values) => {
+                    setting_checks::store_settings(&session.worker, &mut session.client, &values)?
+                }
                 None => {
                     session.client.last.diagnostics.no_such_condition();
                     warnings = 1;
@@ -54,10 +57,10 @@ fn unsigned(n: impl std::fmt::Display) -> String {
     format!("CAST({n} AS UNSIGNED)")
 }
 
-fn statement_item(session: &Session, item: StatementItem) -> String {
+fn statement_item(client: &ClientState, item: StatementItem) -> String {
     match item {
-        StatementItem::Number => unsigned(session.client.last.diagnostics.count()),
-        StatementItem::RowCount => session.client.last.row_count.to_string(),
+        StatementItem::Number => unsigned(client.last.diagnostics.count()),
+        StatementItem::RowCount => client.last.row_count.to_string(),
     }
 }
 
@@ -70,7 +73,7 @@ fn values_of(
     let last = &session.client.last.diagnostics;
     let index = match number {
         ConditionNumber::Literal(n) => Some(*n),
-        ConditionNumber::Variable(name) => number_in(session, name)?,
+        ConditionNumber::Variable(name) => number_in(&session.client, name)?,
     };
     let index = index.and_then(|n| usize::try_from(n).ok()?.checked_sub(1));
     let Some(index) = index.filter(|i| *i < last.count()) else {
@@ -97,13 +100,8 @@ fn values_of(
 }
 
 /// Returns the integer value of a user variable; `None` for NULL.
-fn number_in(session: &Session, name: &str) -> Result<Option<u64>, ExecError> {
-    let value = session
-        .client
-        .settings
-        .all
-        .get(&variable(name))
-        .unwrap_or("NULL");
+fn number_in(client: &ClientState, name: &str) -> Result<Option<u64>, ExecError> {
+    let value = client.settings.all.get(&variable(name)).unwrap_or("NULL");
     if is_null_literal(value) {
         return Ok(None);
     }

@@ -18,8 +18,8 @@ const MEAN_OVER: f32 = 32.0;
 pub(crate) struct Batching {
     /// Batching starts at this mean number of statements in flight, and stops below half of it.
     from: f32,
-    /// This worker's index and the number of workers.
-    place: (usize, usize),
+    worker_index: usize,
+    workers: usize,
     in_flight: Cell<u32>,
     mean: Cell<f32>,
     is_on: Cell<bool>,
@@ -31,11 +31,12 @@ pub(crate) struct InFlight<'b>(&'b Batching);
 
 impl Batching {
     /// Creates the state for the calling thread. Batching is disabled if an operator has set its policy.
-    pub(crate) fn new(place: (usize, usize)) -> Self {
+    pub(crate) fn new(worker_index: usize, workers: usize) -> Self {
         let may = scheduling::is_ordinary();
         Self {
             from: if may { FROM_STATEMENTS } else { f32::INFINITY },
-            place,
+            worker_index,
+            workers,
             in_flight: Cell::new(0),
             mean: Cell::new(0.0),
             is_on: Cell::new(false),
@@ -76,9 +77,8 @@ impl Batching {
         let Some(all) = Cores::of_process() else {
             return;
         };
-        let (index, workers) = self.place;
-        let is_due = wanted && all.0.len() == workers;
-        let own = all.0.get(index).filter(|_| is_due);
+        let is_due = wanted && all.0.len() == self.workers;
+        let own = all.0.get(self.worker_index).filter(|_| is_due);
         let was_pinned = self.is_pinned.replace(own.is_some());
         match own {
             Some(&core) => Cores(vec![core]).set_affinity(),
@@ -115,11 +115,11 @@ mod tests {
         let all = Cores::of_process().unwrap();
         let cores = all.0.len();
         let now = || Cores::of_this_thread().unwrap();
-        let one_too_many = Batching::new((0, cores + 1));
+        let one_too_many = Batching::new(0, cores + 1);
         rush(&one_too_many);
         assert_eq!(now(), all);
         one_too_many.decay_load();
-        let last = Batching::new((cores - 1, cores));
+        let last = Batching::new(cores - 1, cores);
         rush(&last);
         assert_eq!(now().0, all.0[cores - 1..]);
         let started = std::thread::spawn(move || (reset_affinity(), now()));
@@ -132,7 +132,7 @@ mod tests {
     fn a_thread_batches_only_under_load() {
         scheduling::set_batch(false);
         assert!(scheduling::is_ordinary());
-        let batching = Batching::new((0, 0));
+        let batching = Batching::new(0, 0);
         rush(&batching);
         assert!(!scheduling::is_ordinary());
         (0..100).for_each(|_| drop(batching.begin()));

@@ -8,6 +8,22 @@ use std::time::{Duration, Instant};
 /// Maximum total size of the cached definitions and their keys.
 const BYTES_MAX: usize = 4 << 20;
 
+/// When a definition was requested. An entry expires with its catalog epoch, and with age.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct CacheTime {
+    epoch: u64,
+    instant: Instant,
+}
+
+impl CacheTime {
+    pub(crate) fn now(epoch: u64) -> Self {
+        Self {
+            epoch,
+            instant: Instant::now(),
+        }
+    }
+}
+
 /// Identifies a definition on a shard.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(crate) struct DefinitionKey {
@@ -39,20 +55,16 @@ impl DefinitionCache {
         }
     }
 
-    pub(crate) fn get(&self, key: &DefinitionKey, (epoch, now): (u64, Instant)) -> Option<String> {
+    pub(crate) fn get(&self, key: &DefinitionKey, now: CacheTime) -> Option<String> {
         let cache = self.cache.borrow();
         let (requested_at, definition) = cache.all.get(key)?;
-        (cache.epoch == epoch && now.duration_since(*requested_at) < self.age_max)
+        (cache.epoch == now.epoch && now.instant.duration_since(*requested_at) < self.age_max)
             .then(|| definition.clone())
     }
 
     /// Caches a definition. The epoch and time must be taken before the shard was queried.
-    pub(crate) fn insert(
-        &self,
-        key: DefinitionKey,
-        (epoch, requested_at): (u64, Instant),
-        definition: &str,
-    ) {
+    pub(crate) fn insert(&self, key: DefinitionKey, requested: CacheTime, definition: &str) {
+        let epoch = requested.epoch;
         let mut cache = self.cache.borrow_mut();
         let bytes = key.text.len() + definition.len();
         if epoch < cache.epoch || bytes > BYTES_MAX {
@@ -67,7 +79,7 @@ impl DefinitionCache {
         cache.bytes += bytes;
         cache
             .all
-            .insert(key, (requested_at, definition.to_string()));
+            .insert(key, (requested.instant, definition.to_string()));
     }
 }
 
@@ -89,20 +101,21 @@ mod tests {
     fn an_entry_is_valid_for_its_text_and_epoch_until_it_expires() {
         let known = DefinitionCache::new(AGE_MAX);
         let now = Instant::now();
-        known.insert(shown("a?"), (7, now), "a😀");
-        assert_eq!(known.get(&shown("a?"), (7, now)).as_deref(), Some("a😀"));
-        assert_eq!(known.get(&shown("b?"), (7, now)), None);
-        assert_eq!(known.get(&shown("a?"), (8, now)), None);
-        assert_eq!(known.get(&shown("a?"), (7, now + AGE_MAX)), None);
-        known.insert(shown("a?"), (8, now), "a😁");
-        known.insert(shown("a?"), (7, now), "late");
-        assert_eq!(known.get(&shown("a?"), (8, now)).as_deref(), Some("a😁"));
+        let at = |epoch, instant| CacheTime { epoch, instant };
+        known.insert(shown("a?"), at(7, now), "a😀");
+        assert_eq!(known.get(&shown("a?"), at(7, now)).as_deref(), Some("a😀"));
+        assert_eq!(known.get(&shown("b?"), at(7, now)), None);
+        assert_eq!(known.get(&shown("a?"), at(8, now)), None);
+        assert_eq!(known.get(&shown("a?"), at(7, now + AGE_MAX)), None);
+        known.insert(shown("a?"), at(8, now), "a😁");
+        known.insert(shown("a?"), at(7, now), "late");
+        assert_eq!(known.get(&shown("a?"), at(8, now)).as_deref(), Some("a😁"));
     }
 
     #[test]
     fn the_cache_takes_bounded_memory() {
         let known = DefinitionCache::new(AGE_MAX);
-        let when = (1, Instant::now());
+        let when = CacheTime::now(1);
         let half = "x".repeat(BYTES_MAX / 2);
         known.insert(shown("a"), when, &half);
         known.insert(shown("b"), when, &half);

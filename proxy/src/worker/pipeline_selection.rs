@@ -44,7 +44,8 @@ impl Worker {
     /// `replica`, or else to the primary.
     pub(crate) fn pipeline(
         &self,
-        (shard, replica): (ShardId, Option<&ReadReplica>),
+        shard: ShardId,
+        replica: Option<&ReadReplica>,
         class: ConnClass,
         settings: &Rc<Settings>,
         database: Option<&Rc<str>>,

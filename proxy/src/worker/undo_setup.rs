@@ -22,15 +22,22 @@ const RELATED_MAX: usize = 16;
 /// How long a session waits for another that checks an undo log on the same shard, before it checks too.
 const FILL_WAIT: Duration = Duration::from_secs(2);
 
+/// What the setup of an undo log does while transactions use the table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WhenTableBusy {
+    /// Returns [`UndoSetup::Busy`], because the caller's own transaction may be among them.
+    Yield,
+    /// Waits for them.
+    Wait,
+}
+
 impl Worker {
-    /// Ensures that a shard writes an undo log for changes to a table from now on. A caller that is
-    /// `in_transaction` may be using the table itself, and gets [`UndoSetup::Busy`] where other callers would
-    /// wait.
+    /// Ensures that a shard writes an undo log for changes to a table from now on.
     pub(crate) async fn ensure_undo_log(
         &self,
         shard: ShardId,
         table: &TableName,
-        in_transaction: bool,
+        when_busy: WhenTableBusy,
     ) -> Result<UndoSetup, ShardError> {
         if self.knows_undo_log(shard, table) {
             return Ok(UndoSetup::Ready);
@@ -60,7 +67,7 @@ impl Worker {
         if !was_ready {
             // The setup may wait for the transactions that are queued behind this one.
             drop(turn.take());
-            let setup = if in_transaction {
+            let setup = if when_busy == WhenTableBusy::Yield {
                 enable_undo_log_or_yield(&mut conn, table, retention, &stable).await?
             } else {
                 enable_undo_log(&mut conn, table, retention, &stable).await?

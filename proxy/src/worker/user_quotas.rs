@@ -34,7 +34,8 @@ impl UserShares {
     pub(crate) async fn take(
         &self,
         user: &str,
-        (shard, pool): (ShardId, &ShardPool),
+        shard: ShardId,
+        pool: &ShardPool,
     ) -> Result<OwnedSemaphorePermit, AvailabilityError> {
         let limits = pool.limits();
         let leases = limits.connections_max - limits.pipelines_reserved;

@@ -104,11 +104,11 @@ impl World {
 
     fn step(
         &mut self,
-        n: usize,
+        node_index: usize,
         event: impl FnOnce(&mut Sequence, &mut Surroundings<'_>) -> Vec<IdAction>,
     ) {
         self.now += Duration::from_micros(1);
-        let node = &mut self.nodes[n];
+        let node = &mut self.nodes[node_index];
         let mut cx = Surroundings {
             now: self.now,
             heartbeats: Some(node.heartbeats),
@@ -116,17 +116,19 @@ impl World {
         };
         for action in event(&mut node.sequence, &mut cx) {
             match action {
-                IdAction::Claim(at, claim) => self.messages.push((n, Message::Claim(at, claim))),
+                IdAction::Claim(at, claim) => {
+                    self.messages.push((node_index, Message::Claim(at, claim)))
+                }
                 IdAction::Borrow(at, holder, request) => {
                     let call = Message::Borrow(at, holder as usize - 1, request);
-                    self.messages.push((n, call));
+                    self.messages.push((node_index, call));
                 }
-                IdAction::Reply(ticket, result) => self.reply(n, ticket, result),
+                IdAction::Reply(ticket, result) => self.reply(node_index, ticket, result),
             }
         }
     }
 
-    fn reply(&mut self, n: usize, ticket: u64, result: IdResult) {
+    fn reply(&mut self, node_index: usize, ticket: u64, result: IdResult) {
         match self.clients[ticket as usize] {
             Client::Statement(highest) => {
                 let ids = result.unwrap();
@@ -135,7 +137,7 @@ impl World {
                 ids.for_each(|id| assert!(self.used.insert(id), "{id} is used twice"));
             }
             Client::Peer(to, at) => {
-                let leased = self.nodes[n].sequence.leased().clone();
+                let leased = self.nodes[node_index].sequence.leased().clone();
                 let result = result.map(|ids| BorrowedIds { ids, leased });
                 self.messages.push((to, Message::Borrowed(at, result)));
             }
@@ -151,7 +153,7 @@ impl World {
         }
     }
 
-    fn insert(&mut self, n: usize, count: u64) {
+    fn insert(&mut self, node_index: usize, count: u64) {
         let by = Requester::Session(0);
         let at_least = 0;
         let request = IdRequest {
@@ -159,7 +161,7 @@ impl World {
             count,
             at_least,
         };
-        self.request(n, Client::Statement(self.highest), request);
+        self.request(node_index, Client::Statement(self.highest), request);
     }
 
     fn deliver(&mut self) {

@@ -69,15 +69,15 @@ fn literal(value: ParameterValue, mode: LexMode) -> Vec<u8> {
     }
 }
 
-fn value(bound: &BoundStatement<'_>, n: usize) -> Result<ParameterValue, ExecError> {
+fn value(bound: &BoundStatement<'_>, index: usize) -> Result<ParameterValue, ExecError> {
     let missing = || {
         let detail = "a parameter value is missing".to_string();
         ExecError::from(PrepareError::WrongArguments { detail })
     };
-    let param = bound.params.get(n).ok_or_else(missing)?;
+    let param = bound.params.get(index).ok_or_else(missing)?;
     let value = param.value(bound.values).map_err(malformed_execute)?;
     let Some(value) = value else {
-        let bytes = long_value(&bound.long, n).ok_or_else(missing)?;
+        let bytes = long_value(&bound.long, index).ok_or_else(missing)?;
         return Ok(match param.kind[0] {
             column_type::TINY_BLOB..=column_type::BLOB => ParameterValue::Bytes(bytes.to_vec()),
             _ => ParameterValue::Text(bytes.to_vec()),

@@ -5,7 +5,9 @@ use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::transaction::control;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::user::{AccountAction, AccountChange};
 use catalog::{Command, GrantLevel, Verifiers};
@@ -23,7 +25,7 @@ pub(crate) async fn run(
     run: Run<'_>,
 ) -> ExecResult {
     if let AccountStatement::SetRole(choice) = statement {
-        set_role(session, choice).await?;
+        set_role(&session.worker, &mut session.client, choice).await?;
         return Ok(send_ok(
             session,
             Default::default(),
@@ -34,7 +36,7 @@ pub(crate) async fn run(
     if !matches!(statement, AccountStatement::Unsupported(_)) {
         control::commit_all(session).await?;
     }
-    let plan = plan(session, statement).await?;
+    let plan = plan(&session.worker, &session.client, statement).await?;
     for change in &plan.changes {
         check(session, change).await?;
     }
@@ -50,39 +52,47 @@ pub(crate) async fn run(
     Ok(send_ok(session, ok, notes, run))
 }
 
-async fn set_role(session: &mut Session, choice: &RoleChoice) -> Result<(), ExecError> {
-    let catalog = session.worker.catalog();
-    let account = session.client.user.account();
+async fn set_role(
+    worker: &Worker,
+    client: &mut ClientState,
+    choice: &RoleChoice,
+) -> Result<(), ExecError> {
+    let catalog = worker.catalog();
+    let account = client.user.account();
     let user = catalog
         .user(&account)
-        .filter(|_| session.client.user.is_catalog_user());
-    let roles = chosen_roles(&account, user, choice, session.worker.flavor.get().mariadb)?;
-    session.client.access.set_roles(roles);
-    session.client.account_epoch = None;
-    session.client.refresh_account(&session.worker).await;
+        .filter(|_| client.user.is_catalog_user());
+    let roles = chosen_roles(&account, user, choice, worker.flavor.get().mariadb)?;
+    client.access.set_roles(roles);
+    client.account_epoch = None;
+    client.refresh_account(worker).await;
     Ok(())
 }
 
-async fn plan(s: &Session, statement: &AccountStatement) -> Result<AccountPlan, ExecError> {
+async fn plan(
+    worker: &Worker,
+    client: &ClientState,
+    statement: &AccountStatement,
+) -> Result<AccountPlan, ExecError> {
     let mut hashed = Vec::new();
     for secret in statement.secrets() {
         hashed.push((secret, verifiers(secret).await?));
     }
-    let catalog = s.worker.catalog();
+    let catalog = worker.catalog();
     let lookup = |secret: &Secret| {
         let found = hashed.iter().find(|(known, _)| *known == secret);
         found.map_or(Verifiers(Vec::new()), |(_, verifiers)| verifiers.clone())
     };
-    let session = AccountSession {
-        user: &s.client.user.account(),
-        privileges: &*s.client.privileges(&catalog)?,
-        database: s.client.database.name(),
-        mariadb: s.worker.flavor.get().mariadb,
+    let account_session = AccountSession {
+        user: &client.user.account(),
+        privileges: &*client.privileges(&catalog)?,
+        database: client.database.name(),
+        mariadb: worker.flavor.get().mariadb,
         now_ms: meta_client::clock::now_ms(),
         verifiers: &lookup,
     };
     let mut plan = AccountPlan::new(&catalog);
-    plan.add(&session, statement)?;
+    plan.add(&account_session, statement)?;
     Ok(plan)
 }
 

@@ -43,7 +43,10 @@ pub(super) enum AlterPlan {
     /// The shards apply it to the table itself.
     OnShards(ShardPlan),
     /// A resharding job rebuilds the table, under the DDL lock.
-    Rebuild(Box<(NewReshard, DdlLock)>),
+    Rebuild {
+        job: Box<NewReshard>,
+        lock: Box<DdlLock>,
+    },
 }
 
 /// How the shards apply a statement.
@@ -189,7 +192,12 @@ impl DdlExecutor<'_> {
         };
         if plan.method == AlterMethod::Rebuild || request.changes_key {
             match self.plan_online_rebuild(request, &probed).await? {
-                Ok(job) => return Ok(AlterPlan::Rebuild(Box::new((job, lock)))),
+                Ok(job) => {
+                    return Ok(AlterPlan::Rebuild {
+                        job: Box::new(job),
+                        lock: Box::new(lock),
+                    });
+                }
                 Err(why) => plan = fall_back(request, facts, plan, why)?,
             }
         }
@@ -284,7 +292,7 @@ impl DdlExecutor<'_> {
         match self.worker.catalog().check_unlocked(&objects) {
             Err(busy) if !has_own_job => {
                 if let Rejected::Busy(job, ..) = &busy {
-                    self.record_conflict(JobId(*job), (&objects, Some(&shard)))
+                    self.record_conflict(JobId(*job), &objects, Some(&shard))
                         .await;
                 }
                 lock.release().await;

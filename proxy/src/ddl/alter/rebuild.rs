@@ -117,7 +117,8 @@ impl DdlExecutor<'_> {
     pub(super) async fn rebuild(
         &mut self,
         name: &TableName,
-        (job, lock): (NewReshard, DdlLock),
+        job: NewReshard,
+        lock: DdlLock,
     ) -> Result<(), ExecError> {
         let started = self.propose(Command::StartReshard(job)).await;
         let done = match started {

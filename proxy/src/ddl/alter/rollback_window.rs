@@ -4,6 +4,7 @@
 
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
+use crate::session::client_state::ClientState;
 use crate::session::ddl_state::DdlConflict;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::reshard::{Goal, ReshardStep};
@@ -13,6 +14,15 @@ use meta_client::Precondition;
 use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use tokio::time::timeout;
+
+/// The rollback windows that a schema change may close.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum WindowsToClose {
+    /// Only those of online rebuilds.
+    OfRebuilds,
+    /// Those of other resharding jobs too, as ALTER TABLE ... FORCE requests.
+    Any,
+}
 
 /// Closes the rollback window if it has blocked the statement, and requests a retry.
 pub(crate) async fn close_if_blocking(
@@ -28,32 +38,34 @@ pub(crate) async fn close_if_blocking(
         return Ok(());
     };
     let is_forced = matches!(ddl, Ddl::AlterTable { .. })
-        && has_force_option(session, run)
+        && has_force_option(&session.client, run)
         && session
             .client
             .has_global(&session.worker.catalog(), catalog::Privilege::Super);
+    let windows = if is_forced {
+        WindowsToClose::Any
+    } else {
+        WindowsToClose::OfRebuilds
+    };
     let executor = DdlExecutor::of(session);
-    if executor
-        .close_rollback_window(JobId(*job), is_forced)
-        .await?
-    {
+    if executor.close_rollback_window(JobId(*job), windows).await? {
         session.client.ddl.conflict = Some(DdlConflict::Changed);
     }
     Ok(())
 }
 
 /// FORCE is a reserved word and has no other meaning in ALTER TABLE.
-fn has_force_option(session: &Session, run: Run<'_>) -> bool {
-    let c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
+fn has_force_option(client: &ClientState, run: Run<'_>) -> bool {
+    let c = Cursor::new(run.text, &run.lexed.tokens, client.settings.mode);
     (0..run.lexed.tokens.len()).any(|n| c.is_word_at(n, "FORCE"))
 }
 
 impl DdlExecutor<'_> {
-    /// Finishes a job that has cut over, if it is a rebuild or `is_forced`. Returns true once it is gone.
+    /// Finishes a job that has cut over, if `windows` includes its own. Returns true once it is gone.
     pub(crate) async fn close_rollback_window(
         &self,
         job: JobId,
-        is_forced: bool,
+        windows: WindowsToClose,
     ) -> Result<bool, ExecError> {
         let meta = &self.worker.shared.meta;
         let limit = self.lock_wait_timeout();
@@ -62,7 +74,7 @@ impl DdlExecutor<'_> {
             return Ok(true);
         };
         let is_open = |r: &Reshard| r.phase.is_cut_over() && r.spec.goal == Goal::CutOver;
-        let may_close = is_forced || known.spec.conversion().is_some();
+        let may_close = windows == WindowsToClose::Any || known.spec.conversion().is_some();
         if !may_close || !(is_open(known) || known.spec.goal == Goal::Finished) {
             return Ok(false);
         }

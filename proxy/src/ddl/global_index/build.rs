@@ -51,6 +51,15 @@ fn interruption(job: &ActiveJob, why: &str) -> ExecError {
     DdlError::JobInterrupted { job, progress }.into()
 }
 
+/// What cancelling a job does with the index tables that abandoning it would leave over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeftoverIndexTables {
+    /// Leaves them, since the job may continue.
+    Keep,
+    /// Drops them.
+    Discard,
+}
+
 impl DdlExecutor<'_> {
     /// Returns the phase that a job has reached.
     pub(crate) fn phase_of(&self, job: &ActiveJob) -> DdlPhase {
@@ -268,12 +277,11 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Cancels a job that has only added unique keys, by dropping them, and returns true. With `force`, also
-    /// drops the index tables that abandoning the job would leave over.
+    /// Cancels a job that has only added unique keys, by dropping them, and returns true.
     pub(crate) async fn cancel_index_build(
         &mut self,
         job: &Job,
-        force: bool,
+        leftovers: LeftoverIndexTables,
     ) -> Result<bool, ExecError> {
         let JobKind::Ddl(ddl) = &job.kind else {
             return Ok(false);
@@ -281,7 +289,7 @@ impl DdlExecutor<'_> {
         let shards = ddl.shards.clone();
         let objects = job.objects.clone();
         let active = ActiveJob::new(job.id, job.owner, shards, objects, DdlLock::default());
-        if force {
+        if leftovers == LeftoverIndexTables::Discard {
             self.discard_index_tables(&active).await;
         }
         let table = job.objects.first().and_then(|name| self.find(name));

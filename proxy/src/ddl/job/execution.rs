@@ -269,28 +269,22 @@ impl DdlExecutor<'_> {
     fn note_response(
         &mut self,
         job: &mut ActiveJob,
-        i: usize,
+        shard_index: usize,
         mut response: ShardResponse,
         sql: &str,
     ) {
-        let shard = job.shards[i].0;
+        let shard = job.shards[shard_index].0;
         self.qualify_row_numbers(job, shard, &mut response);
-        if let Ok(success) = &mut response {
-            let on_database = job.objects.iter().any(|o| o.table.is_empty());
-            let is_reference = |o| {
-                self.find(o)
-                    .is_some_and(|t| t.placement == Placement::Reference)
-            };
-            let once = on_database || job.objects.iter().all(is_reference);
-            self.add_to_totals(success, (once, job.has_begun()), sql);
+        if let Ok((ok, warnings)) = &mut response {
+            self.add_to_totals(job, ok, std::mem::take(warnings), sql);
         }
-        let progress = progress_of(job, i, &response);
+        let progress = progress_of(job, shard_index, &response);
         if progress != ShardProgress::Done {
             self.client.ddl.was_rejected |= response.as_ref().is_err_and(is_final_rejection);
             job.failures.extend(response.err());
         }
-        job.shards[i].1 = progress.clone();
-        self.queue_progress(job, i, progress);
+        job.shards[shard_index].1 = progress.clone();
+        self.queue_progress(job, shard_index, progress);
     }
 
     /// Adds the shard's name to messages like "at row 2", since row numbers of a sharded table are per shard.
@@ -311,16 +305,23 @@ impl DdlExecutor<'_> {
         }
     }
 
-    /// Adds a shard's OK packet and warnings to the totals. With `once` (a database or a reference table)
+    /// Adds a shard's OK packet and warnings to the totals. For a database or a reference table,
     /// only one shard counts. Warnings that all shards repeat are kept once; the job reports missing names
     /// itself.
     fn add_to_totals(
         &mut self,
-        (ok, warnings): &mut (OkPacket, Diagnostics),
-        (once, begun): (bool, bool),
+        job: &ActiveJob,
+        ok: &OkPacket,
+        mut warnings: Diagnostics,
         sql: &str,
     ) {
-        let mut warnings = std::mem::take(warnings);
+        let on_database = job.objects.iter().any(|o| o.table.is_empty());
+        let is_reference = |o| {
+            self.find(o)
+                .is_some_and(|t| t.placement == Placement::Reference)
+        };
+        let once = on_database || job.objects.iter().all(is_reference);
+        let begun = job.has_begun();
         if begun {
             // Keep warnings about the table from the first shard, and warnings about rows from all.
             warnings.conditions.retain(|(_, code, _)| {

@@ -3,10 +3,12 @@
 
 use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
+use crate::ddl::global_index::build::LeftoverIndexTables;
 use crate::ddl::lock::ddl_lock;
 use crate::exec::Run;
 use crate::exec::transaction::cross_shard_write::common_time;
 use crate::registry::{Kill, SessionInfo};
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransition, JobType};
@@ -49,9 +51,9 @@ pub(crate) fn message(error: &ExecError) -> String {
 /// Records that a client's statement has failed, and pauses the job that it leaves behind: the client knows
 /// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead, and one
 /// that a failover has interrupted to the job runner.
-pub(crate) fn record_client_failure(session: &Session, error: &ExecError) {
-    let ddl = &session.client.ddl;
-    let shared = &session.worker.shared;
+pub(crate) fn record_client_failure(worker: &Worker, client: &ClientState, error: &ExecError) {
+    let ddl = &client.ddl;
+    let shared = &worker.shared;
     let is_shutdown = shared.registry.closing.load(Ordering::Acquire);
     let Some(lease) = ddl
         .lease
@@ -135,7 +137,10 @@ impl DdlExecutor<'_> {
     pub(crate) async fn take_back_job(&mut self, id: JobId) -> bool {
         let catalog = self.worker.catalog();
         match catalog.jobs.get(&id).filter(|job| !is_filling(job)) {
-            Some(job) => self.cancel_index_build(job, true).await.unwrap_or(false),
+            Some(job) => self
+                .cancel_index_build(job, LeftoverIndexTables::Discard)
+                .await
+                .unwrap_or(false),
             None => self.cancel_create_select(id).await,
         }
     }
@@ -175,7 +180,12 @@ pub(crate) async fn cancel(session: &mut Session, lease: JobLease) -> Result<(),
     let force = lease.state == JobState::Cancelling { force: true };
     let changed = job.changed_shards(true);
     let mut executor = DdlExecutor::of(session);
-    match Box::pin(executor.cancel_index_build(job, force)).await {
+    let leftovers = if force {
+        LeftoverIndexTables::Discard
+    } else {
+        LeftoverIndexTables::Keep
+    };
+    match Box::pin(executor.cancel_index_build(job, leftovers)).await {
         Ok(true) => return Ok(()),
         Err(error) if !force => return Err(transient(error)),
         _ => {}
@@ -220,8 +230,8 @@ async fn abandon(worker: &Worker, catalog: &Catalog, lease: JobLease) -> Result<
 }
 
 /// Ends a job that the job runner has failed to resume for good, if no shard can have applied it.
-pub(crate) async fn abandon_if_unapplied(session: &Session, lease: JobLease) {
-    let shared = &session.worker.shared;
+pub(crate) async fn abandon_if_unapplied(worker: &Worker, lease: JobLease) {
+    let shared = &worker.shared;
     let catalog = shared.catalog();
     if catalog
         .jobs
@@ -229,6 +239,6 @@ pub(crate) async fn abandon_if_unapplied(session: &Session, lease: JobLease) {
         .is_some_and(|job| job.changed_shards(true).is_empty())
     {
         // If this fails, the job is paused instead.
-        let _ = abandon(&session.worker, &catalog, lease).await;
+        let _ = abandon(worker, &catalog, lease).await;
     }
 }

@@ -91,7 +91,7 @@ impl DdlExecutor<'_> {
         let task = plan.task.clone();
         let state = JobState::Foreground;
         let start = Command::Partition(PartitionCommand::Start { job, task, state });
-        let catalog = self.propose_job(start, (objects, shards.first())).await?;
+        let catalog = self.propose_job(start, objects, shards.first()).await?;
         let ours = catalog.jobs.values().find(|job| job.objects == *objects);
         self.run_partition_job(ours.ok_or(DdlError::JobCancelled)?.id, lock)
             .await

@@ -151,17 +151,17 @@ pub(crate) fn is_final_rejection(error: &ShardError) -> bool {
     matches!(error, ShardError::Server { err, .. } if !is_transient(err))
 }
 
-/// Derives the progress of the shard at index `n` from its response and its previous progress.
+/// Derives the progress of a shard from its response and its previous progress.
 pub(crate) fn progress_of<T>(
     job: &ActiveJob,
-    n: usize,
+    shard_index: usize,
     response: &Result<T, ShardError>,
 ) -> ShardProgress {
     use AvailabilityError::{AccountRefused, Down, Unreachable};
     let Err(error) = response else {
         return ShardProgress::Done;
     };
-    let was_sent = matches!(job.shards[n].1, ShardProgress::Sent { .. });
+    let was_sent = matches!(job.shards[shard_index].1, ShardProgress::Sent { .. });
     let is_in_doubt = match error {
         ShardError::Server { err, .. } if was_sent && ALREADY_APPLIED_CODES.contains(&err.code) => {
             return ShardProgress::Done;
@@ -172,7 +172,7 @@ pub(crate) fn progress_of<T>(
         ShardError::Unusable(_) => was_sent || !error.is_exhaustion(),
     };
     if is_in_doubt {
-        job.sent(n, &error.to_string())
+        job.sent(shard_index, &error.to_string())
     } else {
         ShardProgress::Failed(error.to_string())
     }

@@ -1,6 +1,7 @@
 //! Registers a new DDL job in the catalog.
 
 use crate::ddl::DdlExecutor;
+use crate::ddl::alter::rollback_window::WindowsToClose;
 use crate::session::ExecError;
 use catalog::{Catalog, Command, JobId, NewJob, NewJobKind, Rejected, ShardId, TableName};
 use errors::DdlError;
@@ -28,8 +29,9 @@ impl DdlExecutor<'_> {
             owner,
             origin: self.job_origin(statement),
         };
-        let own = (objects, shards.first());
-        let catalog = self.propose_job(Command::StartJob(job), own).await?;
+        let catalog = self
+            .propose_job(Command::StartJob(job), objects, shards.first())
+            .await?;
         // The catalog may have advanced since, so identify the job by its objects, not by its id.
         let ours = catalog.jobs.values().find(|j| j.objects == objects);
         Ok(ours.ok_or(DdlError::JobCancelled)?.id)
@@ -39,7 +41,8 @@ impl DdlExecutor<'_> {
     pub(super) async fn propose_job(
         &mut self,
         command: Command,
-        own: (&[TableName], Option<&ShardId>),
+        objects: &[TableName],
+        lock_shard: Option<&ShardId>,
     ) -> Result<Arc<Catalog>, ExecError> {
         loop {
             let meta = &self.worker.shared.meta;
@@ -52,19 +55,21 @@ impl DdlExecutor<'_> {
                     .get(&JobId(id))
                     .is_some_and(|j| j.is_index_job())
             };
-            let proposed = match planned.check_unlocked(own.0) {
+            let proposed = match planned.check_unlocked(objects) {
                 Err(busy @ Rejected::Busy(job, ..)) if is_index_job(job) => Err(busy.into()),
                 _ => meta.propose_as(user, command.clone(), None).await,
             };
             let tries_again = match &proposed {
                 Err(MetaError::Rejected(Rejected::Busy(job, ..))) => {
-                    self.record_conflict(JobId(*job), own).await;
-                    self.wait_for_blocking_job(own.0).await?
+                    self.record_conflict(JobId(*job), objects, lock_shard).await;
+                    self.wait_for_blocking_job(objects).await?
                 }
                 // A statement that has changed other objects cannot restart afterwards.
                 Err(MetaError::Rejected(Rejected::Resharding(job, ..))) => {
                     !self.client.ddl.changed.is_empty()
-                        && self.close_rollback_window(JobId(*job), false).await?
+                        && self
+                            .close_rollback_window(JobId(*job), WindowsToClose::OfRebuilds)
+                            .await?
                 }
                 _ => false,
             };

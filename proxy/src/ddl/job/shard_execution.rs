@@ -1,6 +1,6 @@
 //! Executes a DDL statement on one shard: chooses the account and the connection.
 
-use crate::ddl::{DdlExecutor, DefinerMode};
+use crate::ddl::{DdlConnection, DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::registry::Kill;
 use crate::session::ExecError;
@@ -252,7 +252,7 @@ impl DdlExecutor<'_> {
         cancel_on: CancelOn,
     ) -> Result<(OkPacket, Diagnostics), ShardError> {
         if let Some(mut lock) = self.take_table_lock(shard) {
-            return if lock.runs_separately {
+            return if lock.runs_on == DdlConnection::Separate {
                 self.run_with_lock_handover(lock, sql, cancel_on).await
             } else {
                 let login = &lock.login;

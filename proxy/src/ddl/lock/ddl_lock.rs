@@ -139,11 +139,12 @@ impl DdlExecutor<'_> {
     }
 
     /// Records a conflict if a session is running the blocking `job`. The caller holds the DDL lock for
-    /// `objects` on shard `own`.
+    /// `objects` on `lock_shard`.
     pub(crate) async fn record_conflict(
         &mut self,
         job: JobId,
-        (objects, own): (&[TableName], Option<&ShardId>),
+        objects: &[TableName],
+        lock_shard: Option<&ShardId>,
     ) {
         let catalog = self.worker.shared.meta.watch().borrow().clone();
         // A running index job holds no DDL lock, and ends by itself.
@@ -160,7 +161,7 @@ impl DdlExecutor<'_> {
             return;
         };
         // That job's lock is the one this session holds, so nobody is running it.
-        if job.objects == objects && own == Some(&shard) {
+        if job.objects == objects && lock_shard == Some(&shard) {
             return;
         }
         let lock = lock_name(&catalog, &job.objects);
@@ -186,7 +187,7 @@ impl DdlExecutor<'_> {
     ) -> Result<(), ExecError> {
         let is_free = run.catalog.check_unlocked(objects);
         if let Err(Rejected::Busy(job, ..)) = &is_free {
-            self.record_conflict(JobId(*job), (&[], None)).await;
+            self.record_conflict(JobId(*job), &[], None).await;
         }
         Ok(is_free.map_err(MetaError::from)?)
     }
@@ -253,7 +254,7 @@ impl DdlExecutor<'_> {
 /// Refuses to cancel a job that a session is running.
 pub(crate) async fn check_not_running(session: &mut Session, job: JobId) -> Result<(), ExecError> {
     let mut executor = DdlExecutor::of(session);
-    executor.record_conflict(job, (&[], None)).await;
+    executor.record_conflict(job, &[], None).await;
     // A statement that has just failed holds its lock until the server notices the closed connection.
     let deadline = Instant::now() + Duration::from_secs(GET_LOCK_TIMEOUT_S);
     // Do not wait if cancelling drops a table: its session may have completed the table by then.

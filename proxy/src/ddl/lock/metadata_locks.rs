@@ -3,7 +3,7 @@
 
 use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::{CancelOn, ShardResponse};
-use crate::ddl::{DdlExecutor, LockedTables};
+use crate::ddl::{DdlConnection, DdlExecutor, LockedTables};
 use crate::session::cancellation::StatementCanceller;
 use crate::session::{ExecError, err_packet};
 use catalog::job::Effect;
@@ -57,7 +57,8 @@ impl DdlExecutor<'_> {
         } = step;
         let tables = objects.clone();
         let mut job = self.start_job(&sql, objects, &shards).await?;
-        self.lock_for_job(&job, &tables, (&shards, false)).await?;
+        self.lock_for_job(&job, &tables, &shards, DdlConnection::LockHolder)
+            .await?;
         let done = self.run_job(&mut job, &sql).await;
         self.table_locks.clear();
         done?;
@@ -82,7 +83,7 @@ impl DdlExecutor<'_> {
         let groups = [vec![table.clone()]];
         let limit = self.lock_wait_timeout();
         let locked = self
-            .lock_with_retries(&groups, (shards, false), limit)
+            .lock_with_retries(&groups, shards, DdlConnection::LockHolder, limit)
             .await;
         self.table_locks.clear();
         locked
@@ -94,13 +95,13 @@ impl DdlExecutor<'_> {
         ended.err().unwrap_or(why.into())
     }
 
-    /// Locks the job's tables on all shards, or abandons the job. With `separate`, the DDL will run on
-    /// another connection than the locks.
+    /// Locks the job's tables on all shards, or abandons the job.
     pub(crate) async fn lock_for_job(
         &mut self,
         job: &ActiveJob,
         tables: &[TableName],
-        (shards, separate): (&[ShardId], bool),
+        shards: &[ShardId],
+        runs_on: DdlConnection,
     ) -> Result<(), ExecError> {
         // This would wait for the session's own locks.
         if shards.len() < 2 || self.is_under_locks() {
@@ -111,14 +112,15 @@ impl DdlExecutor<'_> {
             let known = self.find(t);
             known.is_some_and(|t| !t.definition.foreign_keys.is_empty())
         };
-        let groups: Vec<Vec<TableName>> = if separate && !tables.iter().any(has_keys) {
+        let is_separate = runs_on == DdlConnection::Separate;
+        let groups: Vec<Vec<TableName>> = if is_separate && !tables.iter().any(has_keys) {
             tables.iter().map(|t| vec![t.clone()]).collect()
         } else {
             vec![tables.to_vec()]
         };
         let timeout = self.lock_wait_timeout();
         match self
-            .lock_with_retries(&groups, (shards, separate), timeout)
+            .lock_with_retries(&groups, shards, runs_on, timeout)
             .await
         {
             Ok(()) => Ok(()),
@@ -135,7 +137,7 @@ impl DdlExecutor<'_> {
         wait: Duration,
     ) -> Result<bool, ShardError> {
         let blocked = self
-            .try_lock_all(&[tables.to_vec()], (shards, false), wait)
+            .try_lock_all(&[tables.to_vec()], shards, DdlConnection::LockHolder, wait)
             .await;
         self.table_locks.clear();
         Ok(blocked?.is_none())
@@ -144,14 +146,15 @@ impl DdlExecutor<'_> {
     async fn lock_with_retries(
         &mut self,
         groups: &[Vec<TableName>],
-        shards: (&[ShardId], bool),
+        shards: &[ShardId],
+        runs_on: DdlConnection,
         timeout: Duration,
     ) -> Result<(), ShardError> {
         let mut retries = Backoff::fixed(PAUSE).within(timeout);
         // The lock wait grows, so that longer transactions can finish.
         let mut waits = Backoff::doubling(FIRST_WAIT, WAIT_MAX);
         while let Some(shard) = self
-            .try_lock_all(groups, shards, waits.next_pause())
+            .try_lock_all(groups, shards, runs_on, waits.next_pause())
             .await?
         {
             if !retries.wait().await {
@@ -167,7 +170,8 @@ impl DdlExecutor<'_> {
     async fn try_lock_all(
         &mut self,
         groups: &[Vec<TableName>],
-        (shards, runs_separately): (&[ShardId], bool),
+        shards: &[ShardId],
+        runs_on: DdlConnection,
         wait: Duration,
     ) -> Result<Option<ShardId>, ShardError> {
         let executor = &*self;
@@ -185,7 +189,7 @@ impl DdlExecutor<'_> {
                         conn,
                         login,
                         tables: tables.clone(),
-                        runs_separately,
+                        runs_on,
                     })
                 });
             }
@@ -267,7 +271,9 @@ impl DdlExecutor<'_> {
     }
 
     pub(crate) fn needs_lock_handover(&self) -> bool {
-        self.table_locks.iter().any(|lock| lock.runs_separately)
+        self.table_locks
+            .iter()
+            .any(|lock| lock.runs_on == DdlConnection::Separate)
     }
 
     pub(crate) fn take_table_lock(&mut self, shard: ShardId) -> Option<LockedTables> {

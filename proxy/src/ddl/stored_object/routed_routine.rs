@@ -6,8 +6,10 @@
 use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::routine::{RoutineDefinition, RoutineId, StoredRoutine};
 use catalog::{Capability, Catalog, Command, ShardId, TableName};
 use errors::DdlError;
@@ -22,7 +24,8 @@ use wire::reply::OkPacket;
 /// Returns the id of the statement's routine if the catalog has it or needs it. `is_local` is true if the
 /// statement names only tables of the default shard.
 pub(super) fn catalog_id(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     name: &ObjectName,
     is_local: bool,
     run: Run<'_>,
@@ -30,12 +33,9 @@ pub(super) fn catalog_id(
     let catalog = &**run.catalog;
     let text = run.text;
     let tokens = &run.lexed.tokens[..];
-    let flavor = session.worker.flavor.get();
-    let mode = session.client.settings.mode;
-    let database = name
-        .database
-        .as_deref()
-        .or(session.client.database.name())?;
+    let flavor = worker.flavor.get();
+    let mode = client.settings.mode;
+    let database = name.database.as_deref().or(client.database.name())?;
     let program = Program::new(text, tokens);
     let id = RoutineId::new(program.routine_kind()?.0, database, &name.name);
     let called = program.calls(Some(database), flavor, mode);

@@ -46,7 +46,7 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
     let changes_copy = reference_tables.any(|t| program.may_modify(&t.name.table));
     let is_local = common == CommonPlacement::NoTables
         || common == CommonPlacement::OneShard(default_shard) && !changes_copy;
-    let routed = routed_routine::catalog_id(session, name, is_local, run);
+    let routed = routed_routine::catalog_id(&session.worker, &session.client, name, is_local, run);
     if !is_local && routed.is_none() {
         let routine = name.to_string();
         return Err(DdlError::CrossShardRoutine { routine }.into());
@@ -60,19 +60,15 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
     if let Some(id) = routed {
         return Box::pin(routed_routine::run(session, name, &id, default_shard, run)).await;
     }
-    define(
-        session,
-        name,
-        (default_shard, common != CommonPlacement::NoTables),
-        run,
-    )
-    .await
+    let uses_tables = common != CommonPlacement::NoTables;
+    define(session, name, default_shard, uses_tables, run).await
 }
 
 async fn define(
     session: &mut Session,
     name: &ObjectName,
-    (default_shard, uses_tables): (ShardId, bool),
+    default_shard: ShardId,
+    uses_tables: bool,
     run: Run<'_>,
 ) -> ExecResult {
     let mut executor = DdlExecutor::of(session);
@@ -99,7 +95,7 @@ async fn define(
             matches!(&done.conditions, Conditions::Known(notes) if existed(notes));
         if is_done && !already_existed {
             executor
-                .on_other_shards(name, (default_shard, uses_tables), run)
+                .on_other_shards(name, default_shard, uses_tables, run)
                 .await?;
         }
         executor.refresh_definitions(&tables).await;
@@ -112,7 +108,7 @@ async fn define(
     let mut executor = DdlExecutor::of(session);
     if !existed(&warnings) {
         executor
-            .on_other_shards(name, (default_shard, uses_tables), run)
+            .on_other_shards(name, default_shard, uses_tables, run)
             .await?;
     }
     executor.refresh_definitions(&tables).await;

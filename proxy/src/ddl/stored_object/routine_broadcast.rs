@@ -51,7 +51,8 @@ impl DdlExecutor<'_> {
     pub(crate) async fn on_other_shards(
         &mut self,
         name: &ObjectName,
-        (default_shard, uses_tables): (ShardId, bool),
+        default_shard: ShardId,
+        uses_tables: bool,
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let Some((verb, kind)) = verb(run) else {

@@ -4,7 +4,9 @@ use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::{DdlExecutor, DefinerMode, send_ok};
 use crate::exec::Run;
 use crate::exec::transaction::control;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
+use crate::worker::Worker;
 use catalog::{Capability, Placement, ShardId, Table, TableName};
 use errors::{DdlError, NameError};
 use futures_util::future::join_all;
@@ -56,7 +58,14 @@ pub(crate) async fn run(
         return None;
     }
     let done = match (head, drops) {
-        (Some(head), _) => match validate(session, &table, &head, &tables, run) {
+        (Some(head), _) => match validate(
+            &session.worker,
+            &session.client,
+            &table,
+            &head,
+            &tables,
+            run,
+        ) {
             Ok(used) => {
                 on_each_shard(session, &table, TriggerAction::Create(head, used), run).await
             }
@@ -81,7 +90,8 @@ enum TriggerAction {
 /// Checks that a trigger accesses only its row's shard, and returns the other tables it uses. `others` are
 /// the tables that already have a trigger of this name.
 fn validate(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     table: &Table,
     head: &TriggerHead,
     others: &[TableName],
@@ -95,11 +105,11 @@ fn validate(
     // In a dump, the end of an executable comment follows the body.
     let end = run.lexed.tokens.last().map_or(0, |token| token.range().end);
     let body = String::from_utf8_lossy(run.text.get(head.body..end).unwrap_or_default());
-    let mode = session.client.settings.mode;
+    let mode = client.settings.mode;
     if !body.is_ascii() && mode.non_ascii != NonAscii::Utf8 {
         return Err(NameError::IdentifierNotUtf8.into());
     }
-    let flavor = session.worker.flavor.get();
+    let flavor = worker.flavor.get();
     let read = trigger::read(name, head.event.clone(), &body, flavor, mode);
     let checked = side_effects::check_trigger(
         run.catalog,

@@ -245,7 +245,7 @@ impl DdlExecutor<'_> {
         if_exists: bool,
     ) -> Result<(), ExecError> {
         let mut missing = Vec::new();
-        for name in self.names_to_drop(views, true, if_exists)? {
+        for name in self.names_to_drop(views, SchemaObject::View, if_exists)? {
             let Some(entry) = self.find(&name).filter(|t| t.is_view()) else {
                 missing.push(name);
                 continue;

@@ -1,6 +1,7 @@
 //! CREATE TABLE: chooses the placement, validates the keys against it, and builds the catalog entry.
 
 use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::table::foreign_keys::ForwardReferences;
 use crate::ddl::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::session::ExecError;
@@ -67,8 +68,8 @@ impl DdlExecutor<'_> {
                 return Err(DdlError::ReplaceSharded { table }.into());
             }
         }
-        let (sql, placed) = self.sql_and_placement(create_table, &name, run).await?;
-        self.run_create_job(create_table, (name, &sql), placed, run)
+        let (sql, (shards, target)) = self.sql_and_placement(create_table, &name, run).await?;
+        self.run_create_job(create_table, name, &sql, shards, target, run)
             .await
     }
 
@@ -109,8 +110,10 @@ impl DdlExecutor<'_> {
     async fn run_create_job(
         &mut self,
         create_table: &CreateTable,
-        (name, sql): (TableName, &str),
-        (shards, target): (Vec<ShardId>, TargetPlacement),
+        name: TableName,
+        sql: &str,
+        shards: Vec<ShardId>,
+        target: TargetPlacement,
         run: Run<'_>,
     ) -> Result<(), ExecError> {
         let catalog = self.worker.catalog();
@@ -149,7 +152,8 @@ impl DdlExecutor<'_> {
         let entry = self
             .new_table_entry(create_table, &name, target, shards[0], run)
             .await;
-        let mut table = match entry.and_then(|t| self.check_references(&t, true).map(|()| t)) {
+        let forward = ForwardReferences::ResolvedLater;
+        let mut table = match entry.and_then(|t| self.check_references(&t, forward).map(|()| t)) {
             Ok(table) => table,
             Err(stop) => {
                 return self

@@ -8,7 +8,9 @@ use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
 use crate::exec::read::gather::result_metadata;
 use crate::exec::session_state::statement_variables::run_with_variables;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::Diagnostics;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
 use catalog::{Capability, ShardId, TableName};
@@ -76,7 +78,7 @@ pub(crate) async fn run(
     let (parts, at) = split_statement(session, create_table, run)?;
     let name = &parts.name;
     if run.catalog.tables.contains_key(name)
-        || is_single_shard(session, create_table, name, at, run)
+        || is_single_shard(&session.client, create_table, name, at, run)
     {
         return None;
     }
@@ -90,7 +92,7 @@ pub(crate) async fn run(
         return Some(Err(DdlError::SelectIntoPartitioned { table }.into()));
     }
     let text = parts.splittable_text(run);
-    let settings = definition_settings(session, true);
+    let settings = permanent_definition_settings(&session.client);
     let run = Run { text: &text, ..run };
     Some(
         run_with_variables(session, &settings, async |session| {
@@ -130,19 +132,23 @@ impl CreateSelect {
 }
 
 /// Session settings under which a temporary table's definition can be used to create another table.
-pub(crate) fn definition_settings(session: &Session, is_permanent: bool) -> Assigned {
-    let engine = session.client.settings.all.get("default_storage_engine");
+fn definition_settings() -> Assigned {
+    Assigned::from_iter([("sql_quote_show_create".to_string(), "1".to_string())])
+}
+
+/// Like [`definition_settings`], for creating a permanent table, whose default engine may differ.
+pub(crate) fn permanent_definition_settings(client: &ClientState) -> Assigned {
+    let engine = client.settings.all.get("default_storage_engine");
     let engine = engine.unwrap_or("@@GLOBAL.default_storage_engine");
-    let engine = is_permanent.then_some(("default_tmp_storage_engine", engine));
-    let all = engine.into_iter().chain([("sql_quote_show_create", "1")]);
-    all.map(|(name, value)| (name.to_string(), value.to_string()))
-        .collect()
+    let engine = ("default_tmp_storage_engine".to_string(), engine.to_string());
+    let others = definition_settings();
+    [engine].iter().chain(others.iter()).cloned().collect()
 }
 
 /// Returns true if the new table, and all that the query at token `at` reads, are on the default shard, and
 /// its server can run the statement.
 pub(crate) fn is_single_shard(
-    session: &Session,
+    client: &ClientState,
     table: &CreateTable,
     name: &TableName,
     at: usize,
@@ -150,7 +156,7 @@ pub(crate) fn is_single_shard(
 ) -> bool {
     let names = referenced_tables(
         run.catalog,
-        session.client.database.name(),
+        client.database.name(),
         run.text,
         &run.lexed.tokens[at..],
     );
@@ -178,7 +184,7 @@ pub(crate) async fn run_temporary(
         return None;
     }
     let text = parts.splittable_text(run);
-    let settings = definition_settings(session, false);
+    let settings = definition_settings();
     let run = Run { text: &text, ..run };
     Some(
         run_with_variables(session, &settings, async |session| {
@@ -228,9 +234,12 @@ async fn create_and_fill_temporary(
     let create_sql = String::from_utf8_lossy(run.text);
     let (definition, columns) = definition_of(session, parts, &create_sql, run).await?;
     let table = parts.name.quoted();
-    let acquired = session
-        .branches
-        .acquire(&session.worker, &session.client, owner, false);
+    let acquired = session.branches.acquire(
+        &session.worker,
+        &session.client,
+        owner,
+        UserVariables::Unused,
+    );
     let branch = acquired.await?;
     let conn = branch.conn()?;
     conn.create_temporary_table(&table, &definition).await?;

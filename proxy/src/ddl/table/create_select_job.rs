@@ -6,6 +6,7 @@ use crate::config::DDL_TIMEOUT;
 use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::lock::ddl_lock::DdlLock;
+use crate::ddl::table::foreign_keys::ForwardReferences;
 use crate::ddl::{DdlExecutor, table_exists_error};
 use crate::exec::Run;
 use crate::exec::transaction::control;
@@ -73,7 +74,7 @@ impl DdlExecutor<'_> {
                 .await?;
             // The table needs a sequence before the catalog assigns its id. Job ids are never table ids.
             table.id = TableId(job.id.0);
-            self.check_references(&table, false)?;
+            self.check_references(&table, ForwardReferences::MustBeLocal)?;
             self.raise_auto_increment(&table, run).await?;
             let index_tables = self
                 .create_index_tables(&job, &mut table, IndexState::Public)

@@ -2,14 +2,18 @@
 //! tables or assigns user variables. That connection may not create permanent tables, so the statement runs
 //! there once into a temporary table, whose definition and rows are then copied.
 
-use super::create_select::{create_pending, definition_settings, is_single_shard, split_statement};
+use super::create_select::{
+    create_pending, is_single_shard, permanent_definition_settings, split_statement,
+};
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::session_state::statement_variables::run_with_variables;
 use crate::exec::session_state::user_variables;
 use crate::exec::transaction::control;
+use crate::session::client_state::ClientState;
 use crate::session::diagnostics::{self, Diagnostics};
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
 use catalog::{ShardId, TableName};
 use router::plan::ddl::check::check_definition;
@@ -35,7 +39,7 @@ pub(crate) async fn run(
     let name = &parts.name;
     if run.catalog.default_shard(Some(&name.database)) != Some(owner)
         || run.catalog.tables.contains_key(name)
-        || !is_single_shard(session, table, name, at, run)
+        || !is_single_shard(&session.client, table, name, at, run)
         || run.plan.flags.uses_session_values()
         || run.plan.flags.named_locks
         || session.branches.locked().next().is_some()
@@ -43,14 +47,14 @@ pub(crate) async fn run(
         return None;
     }
     let text = parts.splittable_text(run);
-    let settings = definition_settings(session, true);
+    let settings = permanent_definition_settings(&session.client);
     let run = Run { text: &text, ..run };
     let interim = quote_qualified(&name.database, INTERIM);
     let new = NewTable {
         temporary: true,
         ..NewTable::default()
     };
-    let text = new.text(&interim, behind_name(session, run)?);
+    let text = new.text(&interim, behind_name(&session.client, run)?);
     let create = async |session: &mut Session| {
         check_definition(run.text, &run.lexed.tokens, false)?;
         control::commit_all(session).await?;
@@ -79,8 +83,8 @@ pub(crate) async fn run(
 }
 
 /// Returns the text that follows the name of the new table.
-fn behind_name<'t>(session: &Session, run: Run<'t>) -> Option<&'t str> {
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
+fn behind_name<'t>(client: &ClientState, run: Run<'t>) -> Option<&'t str> {
+    let mut c = Cursor::new(run.text, &run.lexed.tokens, client.settings.mode);
     while !c.eat("TABLE") {
         c.next()?;
     }
@@ -101,7 +105,12 @@ async fn run_query(
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
     let branch = session
         .branches
-        .acquire(&session.worker, &session.client, owner, true)
+        .acquire(
+            &session.worker,
+            &session.client,
+            owner,
+            UserVariables::Needed,
+        )
         .await?;
     branch.pins.temporary_tables = true;
     branch

@@ -1,8 +1,8 @@
 //! DROP, RENAME and TRUNCATE TABLE.
 
-use crate::ddl::DdlExecutor;
 use crate::ddl::job::catalog_refresh::child_tables;
 use crate::ddl::job::progress::exchanges_names;
+use crate::ddl::{DdlConnection, DdlExecutor};
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::Effect;
@@ -11,6 +11,7 @@ use errors::NameError;
 use router::plan::ddl::alter::check_not_used_by_triggers;
 use router::plan::ddl::rename::Renames;
 use router::plan::ddl::steps::{self, JobStep};
+use router::plan::ddl::text::SchemaObject;
 use schema::dependents::TableDistribution;
 use sql::ObjectName;
 use sql::cursor::Cursor;
@@ -80,12 +81,12 @@ fn has_method_and_key(table: &Table, rule: &ShardBy) -> bool {
 }
 
 impl DdlExecutor<'_> {
-    /// Resolves the names in DROP TABLE or (with `views`) DROP VIEW. Like the server, fails before dropping
+    /// Resolves the names in DROP TABLE or DROP VIEW. Like the server, fails before dropping
     /// anything if a name is repeated or, on MySQL, missing.
     pub(crate) fn names_to_drop(
         &self,
         objects: &[ObjectName],
-        views: bool,
+        kind: SchemaObject,
         if_exists: bool,
     ) -> Result<Vec<TableName>, ExecError> {
         let mut names = Vec::new();
@@ -96,6 +97,7 @@ impl DdlExecutor<'_> {
             }
             names.push(name);
         }
+        let views = kind == SchemaObject::View;
         let is_missing = |name: &&TableName| self.find(name).is_none_or(|t| t.is_view() != views);
         let missing = Vec::from_iter(names.iter().filter(is_missing).map(|n| n.to_string()));
         if if_exists || missing.is_empty() || self.worker.flavor.get().mariadb {
@@ -110,7 +112,7 @@ impl DdlExecutor<'_> {
         tables: &[ObjectName],
         if_exists: bool,
     ) -> Result<(), ExecError> {
-        let mut names = self.names_to_drop(tables, false, if_exists)?;
+        let mut names = self.names_to_drop(tables, SchemaObject::Table, if_exists)?;
         let mariadb = self.worker.flavor.get().mariadb;
         if !mariadb {
             names = order_by_foreign_keys(&self.worker.catalog(), names);
@@ -172,8 +174,8 @@ impl DdlExecutor<'_> {
         if_exists: bool,
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        if let [pair] = pairs
-            && self.rename_sequence(pair, run).await?
+        if let [(from, to)] = pairs
+            && self.rename_sequence(from, to, run).await?
         {
             return Ok(());
         }
@@ -260,7 +262,7 @@ impl DdlExecutor<'_> {
         // With NOWAIT, the proxy must not wait for locks either.
         let statement = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
         if !sql::ddl::has_nowait(statement) && !tables.is_empty() {
-            self.lock_for_job(&job, &tables, (&step.shards, true))
+            self.lock_for_job(&job, &tables, &step.shards, DdlConnection::Separate)
                 .await?;
         }
         let done = self.run_job(&mut job, &step.sql).await;

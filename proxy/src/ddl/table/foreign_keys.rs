@@ -21,6 +21,15 @@ use sql::shard_by::Rule;
 use sql::splice::Splices;
 use sql::{Lexed, ObjectName};
 
+/// What becomes of existing foreign keys that reference the name of a new table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ForwardReferences {
+    /// They may cross shards if the declarations allow it; the caller resolves them afterwards.
+    ResolvedLater,
+    /// They are refused if they cross shards.
+    MustBeLocal,
+}
+
 impl DdlExecutor<'_> {
     /// Plans the keys of CREATE TABLE and prepares their parents. Returns the changes to the statement. See
     /// [`KeyStatement::create`] for the arguments.
@@ -206,9 +215,13 @@ impl DdlExecutor<'_> {
         Ok(())
     }
 
-    /// Checks a new table's own foreign keys, and the existing keys that reference its name. Those may cross
-    /// shards if the declarations allow it and the caller `resolves` them afterwards.
-    pub(crate) fn check_references(&self, table: &Table, resolves: bool) -> Result<(), ExecError> {
+    /// Checks a new table's own foreign keys, and the existing keys that reference its name.
+    pub(crate) fn check_references(
+        &self,
+        table: &Table,
+        forward: ForwardReferences,
+    ) -> Result<(), ExecError> {
+        let resolves = forward == ForwardReferences::ResolvedLater;
         let mut catalog = (*self.worker.catalog()).clone();
         catalog.insert_table(table.clone());
         let keys = table.definition.foreign_keys.iter();

@@ -7,6 +7,7 @@ use crate::exec::{Run, default_shard};
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show;
+use crate::worker::Worker;
 use catalog::ShardId;
 use errors::{ClientError, DdlError};
 use router::analyze::create_select::is_unfilled;
@@ -92,7 +93,14 @@ pub(crate) async fn run(session: &mut Session, names: &[ObjectName], run: Run<'_
         all.columns = part.columns;
     }
     if checksum {
-        add_missing(session, names, &tables, &mut all, &mut warnings, run);
+        add_missing(
+            &session.worker,
+            names,
+            &tables,
+            &mut all,
+            &mut warnings,
+            run,
+        );
     }
     let rows = tables.into_iter().flat_map(|t| t.rows);
     all.rows = rows.chain(extra_rows).collect();
@@ -118,7 +126,7 @@ fn missing_database<'n>(name: &'n ObjectName, run: Run<'_>) -> Option<&'n str> {
 
 /// Adds the server's warnings for tables in missing databases. Each table without a checksum has one.
 fn add_missing(
-    session: &Session,
+    worker: &Worker,
     names: &[ObjectName],
     tables: &[TableResult],
     all: &mut ResultSet,
@@ -139,9 +147,7 @@ fn add_missing(
     for (at, (name, _)) in without.enumerate() {
         let error = match missing_database(name, run) {
             None => continue,
-            Some(d) if session.worker.flavor.get().mariadb => {
-                ClientError::no_such_table(d, &name.name)
-            }
+            Some(d) if worker.flavor.get().mariadb => ClientError::no_such_table(d, &name.name),
             Some(d) => ClientError::unknown_database(d),
         };
         let condition = (

@@ -4,6 +4,7 @@
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use crate::session::ExecError;
+use crate::session::settings::UserVariables;
 use catalog::TableName;
 use catalog::job::Effect;
 use router::plan::ddl::steps::JobStep;
@@ -20,7 +21,8 @@ impl DdlExecutor<'_> {
     /// Renames a sequence within its database. Returns false if the source is not a sequence.
     pub(crate) async fn rename_sequence(
         &mut self,
-        (from, to): &(ObjectName, ObjectName),
+        from: &ObjectName,
+        to: &ObjectName,
         run: Run<'_>,
     ) -> Result<bool, ExecError> {
         let from = self.full_name(from)?;
@@ -47,9 +49,12 @@ impl DdlExecutor<'_> {
         let Some(default_shard) = default_shard.filter(|_| self.worker.flavor.get().mariadb) else {
             return Ok(false);
         };
-        let branch = self
-            .branches
-            .acquire_to_read(&self.worker, self.client, default_shard, false);
+        let branch = self.branches.acquire_to_read(
+            &self.worker,
+            self.client,
+            default_shard,
+            UserVariables::Unused,
+        );
         let exists = branch.await?.conn()?.has_sequence(name).await?;
         if exists {
             let shards = vec![default_shard];

@@ -7,6 +7,7 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::session_state::temporary_tables::{definition, existing_tables, owning_shards};
 use crate::exec::transaction::control;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId};
 use errors::DdlError;
@@ -132,7 +133,12 @@ async fn create_from_temporary(
         control::commit_all(session).await?;
         let conn = session
             .branches
-            .acquire(&session.worker, &session.client, shard, false)
+            .acquire(
+                &session.worker,
+                &session.client,
+                shard,
+                UserVariables::Unused,
+            )
             .await?
             .conn()?;
         definition = schema::exact_definition::definition(conn, &like).await?;

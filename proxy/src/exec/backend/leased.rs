@@ -16,6 +16,7 @@ use crate::session::cancellation::{StatementCanceller, cancellable, spawn_kill};
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
 use crate::session::outcome::Conditions;
+use crate::session::settings::UserVariables;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, diagnostics};
 use crate::worker::Worker;
@@ -104,9 +105,12 @@ pub(crate) async fn run_request(
     }
     if let Some(pin) = pin {
         // Pin first, or the connection would be released when the response ends.
-        let acquired = session
-            .branches
-            .acquire(&session.worker, &session.client, shard, false);
+        let acquired = session.branches.acquire(
+            &session.worker,
+            &session.client,
+            shard,
+            UserVariables::Unused,
+        );
         acquired.await?.pins.add(pin);
     }
     let running = session.client.statement.running.as_ref();
@@ -135,7 +139,8 @@ pub(crate) async fn run_request(
         }
         Some((statement, key)) => {
             close_cursor(&session.client, &mut session.branches, statement);
-            let variables = flags.reads_user_variables || flags.stored_code;
+            let variables =
+                UserVariables::needed_if(flags.reads_user_variables || flags.stored_code);
             let pins = &mut session.acquire_to_read(shard, variables).await?.pins;
             pins.cursor = true;
             // Rows fetched later may assign more variables.
@@ -146,7 +151,7 @@ pub(crate) async fn run_request(
             };
             let (outcome, end) = exchange(session, shard, &request, flags, options).await?;
             let open = outcome.error.is_none() && end.status & SERVER_STATUS_CURSOR_EXISTS != 0;
-            let uses = open.then(|| run.track_catalog_use(session));
+            let uses = open.then(|| run.track_catalog_use(&session.worker, &session.client));
             note_cursor(
                 &session.client,
                 &mut session.branches,
@@ -298,7 +303,9 @@ pub(crate) async fn ask<T>(
     shard: ShardId,
     command: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
 ) -> Result<T, ExecError> {
-    session.acquire_to_read(shard, false).await?;
+    session
+        .acquire_to_read(shard, UserVariables::Unused)
+        .await?;
     match run_command(session, shard, command).await {
         Ok(answer) => Ok(answer),
         Err(error) => Err(session.branches.abort_unless_server(error).await),
@@ -372,7 +379,7 @@ async fn acquire_in_order(
     let worker = &session.worker;
     let client = &session.client;
     let branches = &mut session.branches;
-    let variables = flags.reads_user_variables;
+    let variables = UserVariables::needed_if(flags.reads_user_variables);
     let acquiring = async {
         for shard in shards {
             if flags.changes_nothing {
@@ -432,7 +439,9 @@ pub(crate) async fn send(
     let worker = &session.worker;
     let client = &session.client;
     let branches = &mut session.branches;
-    let variables = flags.reads_user_variables || flags.writes_user_variables || flags.stored_code;
+    let variables = UserVariables::needed_if(
+        flags.reads_user_variables || flags.writes_user_variables || flags.stored_code,
+    );
     let queued = async {
         let branch = if flags.changes_nothing {
             branches

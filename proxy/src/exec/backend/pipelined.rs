@@ -59,7 +59,7 @@ pub(crate) fn pipeline(
         let needs = run.plan.reads;
         session
             .worker
-            .pipeline((shard, replica), class, settings, database, needs)
+            .pipeline(shard, replica, class, settings, database, needs)
     };
     // Open the pipeline at the first statement that may ever need it, ahead of a burst of others.
     let own = || pipeline_for(class.account, session.client.database.on_servers());

@@ -153,7 +153,8 @@ async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Execut
         Plan::Local(l) => matches!(**l, Local::VirtualTables(_) | Local::ServerTables(_)),
         _ => false,
     };
-    let _using = (!waits_for_others).then(|| run.track_catalog_use(session));
+    let _using =
+        (!waits_for_others).then(|| run.track_catalog_use(&session.worker, &session.client));
     if let Err(refused) = session.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary_tables::authorize_temporary(session, run, refused)).await?;
     }

@@ -31,7 +31,7 @@ pub(super) fn run_operator<'a>(
         }
         let profile = &session.client.statement.profile;
         match &attempt {
-            Ok(outcome) => profile.leave(profiled, &outcome.shards, outcome.output()),
+            Ok(outcome) => profile.leave_with_outcome(profiled, outcome),
             Err(NoResult::Declined(why) | NoResult::Unsupported(why)) => {
                 profile.leave_declined(profiled, why)
             }

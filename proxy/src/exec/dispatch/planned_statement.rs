@@ -57,7 +57,7 @@ impl<'t> PlannedText<'t> {
             // The statement will be refused. Bypass the cache, which may have a plan for the same text under
             // the current name case setting.
             let calls = StoredCalls::Unknown;
-            new_plan(worker, client, &catalog, (text, &lexed), calls)
+            new_plan(worker, client, &catalog, text, &lexed, calls)
         };
         Self {
             text,

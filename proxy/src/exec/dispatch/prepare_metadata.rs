@@ -7,6 +7,7 @@ use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::session_state::session_functions;
 use crate::session::cancellation::cancellable;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::ReadError;
@@ -46,7 +47,7 @@ async fn describe_text(
             .authorize(other.catalog, &other.plan.privileges)?;
         return Box::pin(describe_text(session, other, Reuse::Once)).await;
     }
-    let _using = run.track_catalog_use(session);
+    let _using = run.track_catalog_use(&session.worker, &session.client);
     let text = run.text;
     let lexed = run.lexed;
     let plan = run.plan;
@@ -206,7 +207,7 @@ async fn prepare_on(
     {
         return Ok((*p).clone());
     }
-    let variables = plan.flags.reads_user_variables;
+    let variables = UserVariables::needed_if(plan.flags.reads_user_variables);
     let worker = &session.worker;
     let client = &session.client;
     let branches = &mut session.branches;

@@ -47,7 +47,8 @@ pub(crate) async fn plan(
             &session.worker,
             &session.client,
             run.catalog,
-            (run.text, run.lexed),
+            run.text,
+            run.lexed,
             calls,
         )
     };

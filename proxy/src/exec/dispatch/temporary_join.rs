@@ -10,6 +10,7 @@ use crate::exec::read::gather::source::run_steps;
 use crate::exec::{Run, new_plan};
 use crate::session::branch::Branch;
 use crate::session::branches::Branches;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId, TableName};
 use errors::ReadError;
@@ -55,12 +56,12 @@ impl TemporaryJoin {
         });
         let columns = columns.await?;
         let catalog = Arc::new(with_temporary_table(run.catalog, name, owner, columns));
-        let sql = (run.text, run.lexed);
         let plan = new_plan(
             &session.worker,
             &session.client,
             &catalog,
-            sql,
+            run.text,
+            run.lexed,
             StoredCalls::Unknown,
         );
         if plan.statement == sql::Statement::Update {
@@ -128,9 +129,12 @@ pub(super) async fn table_exists(
         }
         conn.check_readable(&table).await.map(|()| true)
     };
-    let acquiring = session
-        .branches
-        .acquire_to_read(&session.worker, &session.client, owner, true);
+    let acquiring = session.branches.acquire_to_read(
+        &session.worker,
+        &session.client,
+        owner,
+        UserVariables::Needed,
+    );
     acquiring.await?;
     match leased::run_command(session, owner, exists).await {
         Ok(exists) => Ok(exists),

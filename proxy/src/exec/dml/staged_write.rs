@@ -30,7 +30,7 @@ use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{Diagnostics, with_warnings};
 use crate::session::outcome::Path;
-use crate::session::settings::is_on;
+use crate::session::settings::{UserVariables, is_on};
 use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{TransactionError, WriteError};
@@ -229,9 +229,12 @@ async fn check_read_only(session: &mut Session, route: &StageRoute) -> Result<()
     for table in &route.staged.targets {
         let shard = shard_with(table, route.gather.gather_shard);
         let name = table.name.quoted();
-        let acquired = session
-            .branches
-            .acquire(&session.worker, &session.client, shard, false);
+        let acquired = session.branches.acquire(
+            &session.worker,
+            &session.client,
+            shard,
+            UserVariables::Unused,
+        );
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;
     }

@@ -119,8 +119,10 @@ async fn copy_tables(
                 .enter("broadcast", name.to_string().as_bytes());
             let select = table.select_gathered(&columns);
             let copied = gather::fetch::from_gathered(source.conn()?, &select, &sink).await;
-            let size = sink.finish(copied).await?;
-            statement.profile.leave(profiled, &route.shards, size);
+            let (rows, bytes) = sink.finish(copied).await?;
+            statement
+                .profile
+                .leave(profiled, &route.shards, rows, bytes);
         }
         Ok(())
     })

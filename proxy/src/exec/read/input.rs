@@ -242,7 +242,7 @@ impl<'r> Inputs<'r> {
         );
         let outcome = input(session, self.run.with_sink(&sink)).await?;
         let profile = &session.client.statement.profile;
-        profile.leave(profiled, &outcome.shards, outcome.output());
+        profile.leave_with_outcome(profiled, &outcome);
         self.received += outcome.bytes;
         self.shards.extend(outcome.shards);
         self.bytes += sink.bytes.get();

@@ -82,7 +82,7 @@ fn input_plan(
         return plan(worker, client, parent.catalog, text, lexed);
     }
     let calls = StoredCalls::Unknown;
-    let plan = new_plan(worker, client, parent.catalog, (text, lexed), calls);
+    let plan = new_plan(worker, client, parent.catalog, text, lexed, calls);
     let bytes = plan.bytes(lexed.tokens.len()) + lexed.key.len();
     if plan.is_cacheable
         && let Ok(permit) = budget.try_acquire_many_owned(bytes as u32)

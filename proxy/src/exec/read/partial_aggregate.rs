@@ -122,7 +122,9 @@ async fn load_tables(
         time,
     );
     let filling = Box::pin(steps.wait(
-        (&session.worker, &session.io, &session.client.info),
+        &session.worker,
+        &session.io,
+        &session.client.info,
         thread,
         filling,
     ));

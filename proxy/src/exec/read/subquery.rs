@@ -49,7 +49,7 @@ impl Execute for SubqueriesRoute {
             "the statement cannot be planned with the constants",
         ))??;
         let profile = &session.client.statement.profile;
-        profile.leave(profiled, &outcome.shards, outcome.output());
+        profile.leave_with_outcome(profiled, &outcome);
         Ok(inputs.finish(outcome))
     }
 }

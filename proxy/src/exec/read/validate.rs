@@ -5,6 +5,7 @@ use super::gather::result_metadata::describe_columns;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::cancellation::cancellable;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::number::{ER_MAX_PREPARED_STMT_COUNT_REACHED, ER_NO_SUCH_TABLE};
@@ -29,7 +30,7 @@ pub(crate) async fn check(
     leased::acquire_all(session, shards, flags).await?;
     let worker = &session.worker;
     let client = &session.client;
-    let variables = flags.reads_user_variables;
+    let variables = UserVariables::needed_if(flags.reads_user_variables);
     let acquiring = session
         .branches
         .acquire_to_read(worker, client, shard, variables);

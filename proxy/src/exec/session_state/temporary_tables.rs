@@ -2,6 +2,7 @@
 
 use crate::exec::Run;
 use crate::session::branches::Branches;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use catalog::{Placement, ShardId, TableName};
 use errors::DdlError;
@@ -87,7 +88,9 @@ pub(crate) async fn definition(
     shard: ShardId,
     table: &ObjectName,
 ) -> Result<Option<String>, ExecError> {
-    session.acquire_to_read(shard, false).await?;
+    session
+        .acquire_to_read(shard, UserVariables::Unused)
+        .await?;
     read_definition(&mut session.branches, shard, table).await
 }
 

@@ -88,7 +88,11 @@ pub(super) async fn apply(session: &mut Session, on: bool) -> Result<(), ExecErr
         control::commit_all(session).await?;
     }
     let value = if on { "DEFAULT" } else { "0" };
-    store_settings(session, &[(NAME.to_string(), value.to_string())])
+    store_settings(
+        &session.worker,
+        &mut session.client,
+        &[(NAME.to_string(), value.to_string())],
+    )
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::exec::backend::leased;
 use crate::exec::session_state::{state_changes, user_variables};
 use crate::exec::{Run, any_shard, default_shard, or_any_available, shard_without_tables};
 use crate::session::diagnostics::{Diagnostics, with_warnings};
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, ShardId};
 use errors::SettingError;
@@ -39,7 +40,12 @@ pub(super) async fn run(
     let shard = shard_for(session, set)?.ok_or(SettingError::CrossShardSet)?;
     let branch = session
         .branches
-        .acquire(&session.worker, &session.client, shard, true)
+        .acquire(
+            &session.worker,
+            &session.client,
+            shard,
+            UserVariables::Needed,
+        )
         .await?;
     if flags.named_locks {
         branch.pins.named_locks = true;

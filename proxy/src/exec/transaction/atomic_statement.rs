@@ -1,6 +1,7 @@
 //! Statement atomicity for a client statement that consists of several writes.
 
 use super::{control, cross_shard_write};
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 
 /// Runs the writes atomically: in an implicit transaction, or after a savepoint if the client has a
@@ -20,10 +21,12 @@ pub(crate) async fn run_atomically<T>(
     let done = async {
         if let Some(shard) = session.client.statement.temporary_shard {
             // The first shard needs no XA branch, in which MySQL forbids temporary tables.
-            let acquiring =
-                session
-                    .branches
-                    .acquire_to_read(&session.worker, &session.client, shard, false);
+            let acquiring = session.branches.acquire_to_read(
+                &session.worker,
+                &session.client,
+                shard,
+                UserVariables::Unused,
+            );
             acquiring.await?;
         }
         writes(session).await

@@ -10,6 +10,7 @@ use crate::session::cancellation::{StatementCanceller, cancellable};
 use crate::session::client_state::ClientState;
 use crate::session::diagnostics::{self, Diagnostics};
 use crate::session::outcome::Path;
+use crate::session::settings::UserVariables;
 use crate::session::transaction::Transaction;
 use crate::session::{ExecError, ExecResult, Outcome, Session, err_packet};
 use crate::worker::{Worker, lock_waits};
@@ -257,7 +258,7 @@ async fn send(
             let shards: SmallVec<[ShardId; 8]> = write.shards().collect();
             branches.warm_pools(worker, client, &shards).await;
             for (n, shard) in shards.iter().enumerate() {
-                let variables = write.flags.reads_user_variables;
+                let variables = UserVariables::needed_if(write.flags.reads_user_variables);
                 branches.acquire(worker, client, *shard, variables).await?;
                 if n == 0 && shards.len() > 2 {
                     Box::pin(branches.warm_undo_logs(worker, client, &shards[1..])).await?;

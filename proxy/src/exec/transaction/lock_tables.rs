@@ -6,6 +6,7 @@ use crate::exec::backend::leased;
 use crate::exec::{Run, default_shard};
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::{Capability, Placement, ShardId, TableName};
 use errors::NameError;
@@ -41,7 +42,12 @@ pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>)
         let usual = std::mem::replace(&mut session.client.class.account, account);
         let acquired = session
             .branches
-            .acquire(&session.worker, &session.client, shard, false)
+            .acquire(
+                &session.worker,
+                &session.client,
+                shard,
+                UserVariables::Unused,
+            )
             .await;
         session.client.class.account = usual;
         match acquired {

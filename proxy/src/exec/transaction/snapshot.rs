@@ -8,6 +8,7 @@ use crate::session::branches::Branches;
 use crate::session::cancellation::cancellable;
 use crate::session::client_state::ClientState;
 use crate::session::client_state::ConsistentRead;
+use crate::session::settings::UserVariables;
 use crate::session::transaction::{OpenTransaction, Transaction};
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
@@ -316,7 +317,7 @@ async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecEr
         branches.warm_pools(worker, client, shards).await;
         for shard in shards {
             branches
-                .acquire_to_read(worker, client, *shard, false)
+                .acquire_to_read(worker, client, *shard, UserVariables::Unused)
                 .await?;
         }
         Ok(())

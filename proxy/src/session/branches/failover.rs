@@ -89,7 +89,7 @@ impl Branches {
                 }
             }
             let leased = self
-                .lease((worker, client), (shard, &worker.pool(shard)?), wanted)
+                .lease(worker, client, shard, &worker.pool(shard)?, wanted)
                 .await;
             let admitted = admitted.filter(|_| leased.is_ok());
             if worker

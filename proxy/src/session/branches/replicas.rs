@@ -39,7 +39,7 @@ impl Branches {
         };
         let started = Instant::now();
         let using = worker.use_primary(Some(shard), &client.info);
-        let leased = self.lease((worker, client), (shard, &replica.pool), wanted);
+        let leased = self.lease(worker, client, shard, &replica.pool, wanted);
         let leased = leased.await;
         client.statement.waited_since(started);
         if let Some(mut branch) = client.unless_failed(worker, &replica, leased) {
@@ -62,7 +62,8 @@ impl ClientState {
         &self,
         worker: &Worker,
         shard: ShardId,
-        (settings, database): (&Rc<Settings>, Option<&Rc<str>>),
+        settings: &Rc<Settings>,
+        database: Option<&Rc<str>>,
     ) -> Option<Lease> {
         let replica = self.replica_for(worker, shard)?;
         let leased = replica.pool.lease(self.class, settings, database).await;

@@ -5,6 +5,7 @@ use super::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::exec_error::ExecError;
 use crate::worker::Worker;
+use crate::worker::undo_setup::WhenTableBusy;
 use catalog::ShardId;
 use futures_util::future::join_all;
 use shard::{BranchName, ShardError};
@@ -115,7 +116,11 @@ async fn check_undo_logs(
     let checking = shards.into_iter().map(|shard| async move {
         let _admitted = worker.use_primary(Some(shard), &client.info);
         for table in tables.iter() {
-            if worker.ensure_undo_log(shard, table, true).await? != UndoSetup::Ready {
+            if worker
+                .ensure_undo_log(shard, table, WhenTableBusy::Yield)
+                .await?
+                != UndoSetup::Ready
+            {
                 break;
             }
         }

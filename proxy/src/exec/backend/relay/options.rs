@@ -2,6 +2,7 @@
 
 use crate::exec::sink::RowSink;
 use crate::exec::sink::client::ClientSink;
+use crate::session::client_io::OutputMark;
 use crate::session::outcome::{Outcome, Path};
 use crate::session::{err_packet, global_lock_error};
 use errors::TransactionError;
@@ -110,7 +111,7 @@ pub(crate) struct RelayEnd {
     /// The final OK packet, which has not been sent.
     pub ok: Option<OkPacket>,
     /// The mark of the client's output queue before the last control packet.
-    pub before_last_packet: (usize, u8),
+    pub before_last_packet: OutputMark,
     /// Session state changes reported by the last packet.
     pub session_state: Vec<u8>,
     /// The ERR packet, if the statement failed. It has not been sent.

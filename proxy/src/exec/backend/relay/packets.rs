@@ -2,7 +2,7 @@
 
 use super::column_names::column_names;
 use super::options::{Part, RelayEnd, RelayOptions};
-use crate::session::client_io::ClientIo;
+use crate::session::client_io::{ClientIo, OutputMark};
 use std::task::{Context, Waker};
 use wire::caps::*;
 use wire::framer::{Control, Framer, Step};
@@ -55,7 +55,10 @@ pub(super) fn pass(
                 end.bytes += n;
                 let numbered = !(later && columns_first);
                 let packet = &buf[at..at + n];
-                end.before_last_packet = (io.mark().0, packet[3]);
+                end.before_last_packet = OutputMark {
+                    seq: packet[3],
+                    ..io.mark()
+                };
                 if let Err(e) = pass_control(io, options, end, control, numbered, packet) {
                     return (at, Err(PassError::Malformed(e)));
                 }

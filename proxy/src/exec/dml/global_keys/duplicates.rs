@@ -8,6 +8,7 @@ use super::owners::{self, Candidate};
 use super::requests::{in_transaction, rows_of};
 use super::search::{FoundRow, Search, SearchLock, SearchScope};
 use super::{KeyContext, claim_values, entries, release, reserve_ids};
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use errors::WriteError;
@@ -59,7 +60,12 @@ pub(in crate::exec::dml) async fn insert(
         // The first shard written coordinates, and may make changes that cannot be undone.
         session
             .branches
-            .acquire(&session.worker, &session.client, first.shard, false)
+            .acquire(
+                &session.worker,
+                &session.client,
+                first.shard,
+                UserVariables::Unused,
+            )
             .await?;
     }
     let mut deleted = 0;

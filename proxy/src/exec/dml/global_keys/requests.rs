@@ -55,7 +55,9 @@ pub(super) async fn in_transaction(
     };
     let done = steps
         .wait(
-            (&*session.worker, &session.io, &*session.client.info),
+            &session.worker,
+            &session.io,
+            &session.client.info,
             None,
             work,
         )

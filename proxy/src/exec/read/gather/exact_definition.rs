@@ -2,14 +2,14 @@
 //! temporary table, which the session's transaction must not create, so it uses a separate connection.
 
 use crate::worker::Worker;
-use crate::worker::definition_cache::DefinitionKey;
+use crate::worker::definition_cache::{CacheTime, DefinitionKey};
 use catalog::{Job, ShardId, TableName};
 use errors::AvailabilityError;
 use schema::exact_definition;
 use schema::show_create::without_auto_increment_counter;
 use shard::{ConnClass, ServerConn, ShardError};
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Lock wait timeout of the separate connection. The session itself may have locked the table.
 const LOCK_WAIT_S: u32 = 2;
@@ -47,7 +47,7 @@ pub(super) async fn exact_ddl(
     let stable_epoch = || {
         let catalog = worker.catalog();
         let changes = |job: &Job| matches!(create, InexactDdl::View(_)) || job.works_on(name);
-        (!catalog.jobs.values().any(changes)).then(|| (catalog.epoch, Instant::now()))
+        (!catalog.jobs.values().any(changes)).then(|| CacheTime::now(catalog.epoch))
     };
     if let Some(exact) = stable_epoch().and_then(|now| cache.get(&shown, now)) {
         return Ok(exact);

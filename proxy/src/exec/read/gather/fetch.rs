@@ -28,8 +28,9 @@ pub(super) async fn copy_from_shards(
     });
     let copied = copying.await;
     let warnings = sink.finish(copied).await;
-    let size = (budget.rows - before.rows, budget.bytes - before.bytes);
-    statement.profile.leave(profiled, query.shards, size);
+    let rows = budget.rows - before.rows;
+    let bytes = budget.bytes - before.bytes;
+    statement.profile.leave(profiled, query.shards, rows, bytes);
     warnings
 }
 

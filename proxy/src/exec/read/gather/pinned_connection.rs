@@ -6,6 +6,7 @@ use super::row_copy;
 use crate::exec::Run;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
 use router::bind::gather::GatherRoute;
@@ -28,7 +29,7 @@ pub(super) async fn with_named_locks(
     if !is_possible(&session.client, &session.branches) {
         return Err(ReadError::NamedLock.into());
     }
-    let variables = statement.plan.flags.reads_user_variables;
+    let variables = UserVariables::needed_if(statement.plan.flags.reads_user_variables);
     let branch = session.branches.acquire_to_read(
         &session.worker,
         &session.client,

@@ -7,9 +7,10 @@ use crate::exec::backend::side_connections::SideLease;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::multi_step::ServerThread;
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
-use crate::worker::definition_cache::DefinitionKey;
+use crate::worker::definition_cache::{CacheTime, DefinitionKey};
 use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
 use futures_util::future::try_join_all;
@@ -17,7 +18,6 @@ use router::bind::args::time_zone::SessionZone;
 use shard::{ACTIVE_ROLE, Begin, ServerConn, Settings};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Instant;
 
 /// SQL modes under which SHOW CREATE TABLE omits collations, AUTO_INCREMENT or ON UPDATE.
 const HIDING_MODES: [&str; 7] = [
@@ -57,7 +57,7 @@ pub(in crate::exec) struct Sources<'s> {
     needs_snapshot: bool,
     leases: Vec<(ShardId, SideLease)>,
     /// The queries read user variables.
-    variables: bool,
+    variables: UserVariables,
     /// Rows are modified, so the branches must commit atomically.
     writes: bool,
     /// Unqualified table names refer to the session's default database.
@@ -81,9 +81,10 @@ pub(in crate::exec) async fn run_steps<T>(
     work: impl AsyncFnOnce(Sources<'_>) -> Result<T, ExecError>,
 ) -> Result<T, ExecError> {
     let sources = Sources::new(&s.worker, &s.client, &mut s.branches);
-    let session = (&*s.worker, &s.io, &*s.client.info);
     let steps = &s.client.statement.steps;
-    let done = steps.wait(session, scratch, work(sources)).await;
+    let done = steps
+        .wait(&s.worker, &s.io, &s.client.info, scratch, work(sources))
+        .await;
     s.branches.after_steps(&s.client, done).await
 }
 
@@ -131,7 +132,7 @@ impl<'s> Sources<'s> {
             in_session,
             needs_snapshot: reads.count > 1,
             leases: Vec::new(),
-            variables: false,
+            variables: UserVariables::Unused,
             writes: false,
             uses_database: false,
             isolation_variable: None,
@@ -181,7 +182,7 @@ impl<'s> Sources<'s> {
     /// Uses the client's settings, including user variables and time zone, but with values in UTF-8.
     pub(in crate::exec) fn with_client_settings(mut self) -> Self {
         self.settings = client_settings(self.worker, self.client);
-        self.variables = true;
+        self.variables = UserVariables::Needed;
         self
     }
 
@@ -246,7 +247,7 @@ impl<'s> Sources<'s> {
             name: name.clone(),
             text: mode.to_string(),
         };
-        let now = (catalog.epoch, Instant::now());
+        let now = CacheTime::now(catalog.epoch);
         if let Some(cached) = worker.definitions.get(&key, now) {
             return Ok(cached);
         }
@@ -399,8 +400,12 @@ impl<'s> Sources<'s> {
 
     async fn lease(&mut self, shard: ShardId) -> Result<(), ExecError> {
         let database = self.database();
-        let profile = (&self.settings, database);
-        let on_replica = Box::pin(self.client.lease_replica(self.worker, shard, profile)).await;
+        let on_replica =
+            Box::pin(
+                self.client
+                    .lease_replica(self.worker, shard, &self.settings, database),
+            )
+            .await;
         let mut lease = SideLease(match on_replica {
             Some(lease) => lease,
             None => {
