@@ -19,6 +19,7 @@ use crate::maintenance;
 use crate::manifest::ManifestKind;
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
+use base_copy::BaseCopySource;
 use catalog::backup::{BackupJob, BackupOptions, BackupTask};
 use catalog::{Command, JobLease};
 use context::{AUDIT_USER, JobContext};
@@ -161,7 +162,12 @@ async fn attempt(cx: &JobContext, job: &BackupJob, number: u32) -> Result<(), Ba
                 ManifestKind::Manual
             };
             // A replica that fails again and again must not prevent backups.
-            create(cx, &repository, kind, *options, number < ATTEMPTS_MAX / 2).await
+            let source = if number < ATTEMPTS_MAX / 2 {
+                BaseCopySource::PreferReplica
+            } else {
+                BaseCopySource::Primary
+            };
+            create(cx, &repository, kind, *options, source).await
         }
         BackupTask::Verify { backup, .. } => {
             maintenance::verify(&repository, backup.as_deref(), &cx.progress).await
@@ -176,7 +182,7 @@ async fn create(
     repository: &Repository,
     kind: ManifestKind,
     options: BackupOptions,
-    uses_replicas: bool,
+    source: BaseCopySource,
 ) -> Result<(), BackupError> {
     cx.check_repository(repository).await?;
     cx.progress.begin("starting");
@@ -191,7 +197,7 @@ async fn create(
     }
     let mut writer = ManifestWriter::new(repository, kind, cx.shared.shards.flavor().mariadb)?;
     cx.unfinished.set(Some(writer.files.manifest.clone()));
-    let point = Recorder::new(cx, options.method, uses_replicas)
+    let point = Recorder::new(cx, options.method, source)
         .record(&mut writer)
         .await?;
     // Whether an interrupted write of the manifest has succeeded is unknown.

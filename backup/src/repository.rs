@@ -104,7 +104,7 @@ impl Repository {
     pub async fn find(destination: &BackupDestination) -> Result<Option<Self>, BackupError> {
         let location = destination.location.clone();
         let master = read_key(destination)?;
-        let Some(store) = location::open(&location, false)? else {
+        let Some(store) = location::open(&location)? else {
             return Ok(None);
         };
         let text = get(&*store, &IDENTITY.into()).await;
@@ -160,10 +160,10 @@ impl Repository {
         if let Some(repository) = Self::find(destination).await? {
             return repository.check_writer(cluster);
         }
-        let Some(store) = location::open(&destination.location, !dry_run)?.filter(|_| !dry_run)
-        else {
+        if dry_run {
             return Ok(());
-        };
+        }
+        let store = location::create(&destination.location)?;
         let cluster = fingerprint(cluster);
         let key = read_key(destination)?.map(|master| master.derive(&cluster));
         let identity = Identity {
@@ -349,7 +349,9 @@ impl Repository {
 
     /// Reads all manifests in full.
     pub async fn manifests(&self) -> Result<ManifestList, BackupError> {
-        self.read_all(self.list(MANIFESTS).await?, false).await
+        let listed = self.list(MANIFESTS).await?;
+        self.read_all(listed, |_, manifest| Arc::new(manifest))
+            .await
     }
 
     /// Returns all manifests without their files, oldest first. Only those that changed since the last call
@@ -374,7 +376,16 @@ impl Repository {
             };
             Vec::from_iter(listed.into_iter().filter(|meta| is_changed(meta)))
         };
-        let mut list = self.read_all(changed, true).await?;
+        let summarize = |meta: ObjectMeta, manifest: Manifest| {
+            let summary = Arc::new(manifest.summarize());
+            let mut cache = self
+                .summaries
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner);
+            cache.insert(meta.location.clone(), (meta, summary.clone()));
+            summary
+        };
+        let mut list = self.read_all(changed, summarize).await?;
         list.manifests.extend(unchanged);
         list.manifests
             .sort_by_cached_key(|manifest| manifest.points.last().map(RestorePoint::position));
@@ -384,7 +395,7 @@ impl Repository {
     async fn read_all(
         &self,
         listed: Vec<ObjectMeta>,
-        summarize: bool,
+        reduce: impl Fn(ObjectMeta, Manifest) -> Arc<Manifest>,
     ) -> Result<ManifestList, BackupError> {
         let mut reads = Vec::new();
         for meta in listed {
@@ -396,16 +407,7 @@ impl Repository {
         let mut list = ManifestList::default();
         while let Some((meta, read)) = reads.next().await {
             match read {
-                Ok(manifest) if summarize => {
-                    let summary = Arc::new(manifest.summarize());
-                    let mut cache = self
-                        .summaries
-                        .lock()
-                        .unwrap_or_else(PoisonError::into_inner);
-                    cache.insert(meta.location.clone(), (meta, summary.clone()));
-                    list.manifests.push(summary);
-                }
-                Ok(manifest) => list.manifests.push(Arc::new(manifest)),
+                Ok(manifest) => list.manifests.push(reduce(meta, manifest)),
                 // Retention has just deleted it.
                 Err(BackupError::Damaged { why: MISSING, .. }) => {}
                 Err(BackupError::Damaged { path, .. }) => list.damaged.push(path),

@@ -33,7 +33,7 @@ use watchdog::Watchdog;
 const NAME_BYTES: usize = 16;
 
 /// Parses `2027-01-05 14:30:00`, in UTC, or an RFC 3339 time. Returns Unix milliseconds.
-pub fn parse_time(text: &str) -> Result<u64, String> {
+pub fn parse_time(text: &str) -> Result<u64, BackupError> {
     let with_zone = DateTime::parse_from_rfc3339(&text.replace(" +", "+").replace(" -", "-"))
         .ok()
         .map(|time| time.timestamp_millis());
@@ -43,7 +43,7 @@ pub fn parse_time(text: &str) -> Result<u64, String> {
     let expected =
         "expected a time such as '2027-01-05 14:30:00' (UTC) or 2027-01-05T15:30:00+01:00";
     ms.and_then(|ms| ms.try_into().ok())
-        .ok_or(expected.to_string())
+        .ok_or_else(|| BackupError::Refused(expected.to_string()))
 }
 
 /// The servers to restore onto.
@@ -55,6 +55,15 @@ pub struct RestoreServers {
     pub postgres_login: Option<InstanceLogin>,
     /// The host and port for each shard, by name.
     pub addresses: BTreeMap<String, (String, u16)>,
+}
+
+/// How [`ClusterRestore::recover_metadata`] proceeds.
+#[derive(Debug, Clone, Copy)]
+pub struct MetadataRecoveryOptions {
+    /// Only check the shards.
+    pub dry_run: bool,
+    /// Accept schema changes since the restore point.
+    pub force: bool,
 }
 
 /// What a restore does, or has done.
@@ -210,14 +219,22 @@ impl ClusterRestore {
         serde_json::from_slice(&text).map_err(unreadable)
     }
 
-    /// Restores the point as a new cluster. A dry run only checks the servers.
+    /// Checks the servers as [`Self::run`] does, and changes nothing.
+    pub async fn dry_run(&self, servers: &RestoreServers) -> Result<RestoreReport, BackupError> {
+        let plan = self.plan()?;
+        let state = self.read_state(plan.point).await?;
+        let addresses = assign(plan.point, servers)?;
+        check_targets(&plan, &state.catalog, servers, &addresses).await?;
+        self.report()
+    }
+
+    /// Restores the point as a new cluster.
     ///
     /// # Errors
     /// A server is not empty or of another kind, or a file is damaged. The restore can then be repeated.
     pub async fn run(
         &self,
         servers: &RestoreServers,
-        dry_run: bool,
         progress: &TransferProgress,
     ) -> Result<RestoreReport, BackupError> {
         let plan = self.plan()?;
@@ -226,9 +243,6 @@ impl ClusterRestore {
         let addresses = assign(plan.point, servers)?;
         let (mut targets, postgres) =
             check_targets(&plan, &state.catalog, servers, &addresses).await?;
-        if dry_run {
-            return Ok(report);
-        }
         progress.begin("restoring");
         progress.expect_bytes(report.shards.iter().map(|shard| shard.bytes).sum());
         let watchdog = Watchdog::new(&targets, progress);
@@ -267,15 +281,14 @@ impl ClusterRestore {
     }
 
     /// Prepares the backed-up cluster's own shards for a new metadata service, after all its nodes were lost.
-    /// `force` accepts schema changes since the restore point.
     pub async fn recover_metadata(
         &self,
         login: &InstanceLogin,
-        (dry_run, force): (bool, bool),
+        options: MetadataRecoveryOptions,
     ) -> Result<RestoreReport, BackupError> {
         let point = self.plan()?.point;
         let state = self.read_state(point).await?;
-        metadata_only::recover(point, state, login, (dry_run, force)).await?;
+        metadata_only::recover(point, state, login, options).await?;
         self.report()
     }
 
@@ -336,10 +349,7 @@ async fn check_targets<'m>(
                     .await?,
             );
         } else {
-            let source = (catalog, *id, plan.manifest.mariadb);
-            targets.push(
-                RestoreTarget::check(&servers.login, address, source, (chain.backup, base)).await?,
-            );
+            targets.push(RestoreTarget::check(&servers.login, address, catalog, plan, *id).await?);
         }
     }
     target::check_distinct(&mut targets).await?;

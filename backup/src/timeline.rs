@@ -92,25 +92,25 @@ impl<'m> Timeline<'m> {
         points.sort_by_cached_key(|(_, point)| point.position());
         let is_intact = |part: &ShardPoint| part.files().all(&intact);
         let mut bases = BTreeMap::<ShardId, Vec<(usize, &ShardPoint)>>::new();
-        for (n, (_, point)) in points.iter().enumerate() {
+        for (index, (_, point)) in points.iter().enumerate() {
             for (id, part) in point
                 .shards
                 .iter()
                 .filter(|(_, p)| p.base.is_some() && is_intact(p))
             {
-                bases.entry(*id).or_default().push((n, part));
+                bases.entry(*id).or_default().push((index, part));
             }
         }
         let mut ends = HashMap::<(ShardId, &str), usize>::new();
         let mut entries = Vec::new();
-        for (n, &(manifest, point)) in points.iter().enumerate() {
+        for (index, &(manifest, point)) in points.iter().enumerate() {
             let mut links = BTreeMap::new();
             let mut since_ms = point.time_ms;
             for (id, part) in point.shards.iter().filter(|(_, part)| is_intact(part)) {
                 let mut link = Link::default();
                 if part.base.is_none() {
                     let near = bases.get(id).into_iter().flatten().rev();
-                    let near = near.filter(|(at, _)| *at < n);
+                    let near = near.filter(|(at, _)| *at < index);
                     let fits = |base: &ShardPoint| {
                         includes(&base.to, &part.from) && includes(&part.gtids, &base.gtids)
                     };
@@ -131,7 +131,7 @@ impl<'m> Timeline<'m> {
                         (Some(_), _) => {}
                     }
                 }
-                ends.insert((*id, &part.to), n);
+                ends.insert((*id, &part.to), index);
                 links.insert(*id, link);
             }
             let is_usable = links.len() == point.shards.len() && intact(&point.state);
@@ -185,11 +185,11 @@ impl<'m> Timeline<'m> {
         spans
     }
 
-    /// Returns the entries that restore a shard to entry `n` as of `at_ms`, the base copy last.
-    fn chain(&self, n: usize, shard: ShardId, at_ms: u64) -> impl Iterator<Item = usize> {
-        std::iter::successors(Some(n), move |at| {
+    /// Returns the entries that restore a shard to entry `index` as of `at_ms`, the base copy last.
+    fn chain(&self, index: usize, shard: ShardId, at_ms: u64) -> impl Iterator<Item = usize> {
+        std::iter::successors(Some(index), move |at| {
             let link = self.0[*at].links.get(&shard)?;
-            let is_early = |base: &usize| *at != n || self.0[*base].point.time_ms <= at_ms;
+            let is_early = |base: &usize| *at != index || self.0[*base].point.time_ms <= at_ms;
             link.base
                 .filter(is_early)
                 .or(link.previous)
@@ -271,12 +271,12 @@ impl<'m> Timeline<'m> {
         Err(BackupError::Refused(format!("{why}; {nearest}")))
     }
 
-    fn plan_entry(&self, n: usize, at_ms: u64) -> PointPlan<'m> {
+    fn plan_entry(&self, index: usize, at_ms: u64) -> PointPlan<'m> {
         let Entry {
             manifest, point, ..
-        } = self.0[n];
+        } = self.0[index];
         let chain = |id: &ShardId| {
-            let mut entries = Vec::from_iter(self.chain(n, *id, at_ms).map(|at| &self.0[at]));
+            let mut entries = Vec::from_iter(self.chain(index, *id, at_ms).map(|at| &self.0[at]));
             entries.reverse();
             let backup = entries
                 .first()
@@ -334,29 +334,29 @@ impl<'m> Timeline<'m> {
     /// Returns the names of the manifests that no retained point needs. Manual backups, the last backup and
     /// the last usable point are always kept.
     pub fn expired(&self, retention: Retention) -> BTreeSet<&'m str> {
-        let last = self.usable().next_back().map(|(n, _)| n);
+        let last = self.usable().next_back().map(|(index, _)| index);
         let last_backup = self
             .usable()
             .rev()
-            .map(|(n, _)| n)
-            .find(|n| self.0[*n].manifest.is_backup());
+            .map(|(index, _)| index)
+            .find(|index| self.0[*index].manifest.is_backup());
         let mut expired =
             BTreeSet::from_iter(self.0.iter().map(|entry| entry.manifest.name.as_str()));
         let mut visited = BTreeSet::new();
-        for ((n, entry), cutoff_ms) in self.0.iter().enumerate().zip(self.cutoffs(retention)) {
+        for ((index, entry), cutoff_ms) in self.0.iter().enumerate().zip(self.cutoffs(retention)) {
             let is_kept =
                 entry.manifest.kind == ManifestKind::Manual || entry.point.until_ms >= cutoff_ms;
             // The cutoff itself is restored from the last point before it.
-            let next_ms = self.0.get(n + 1).map_or(0, |next| next.point.time_ms);
+            let next_ms = self.0.get(index + 1).map_or(0, |next| next.point.time_ms);
             let covers_cutoff =
                 (cutoff_ms + 1..=entry.point.until_ms + WINDOW_GAP_MS).contains(&next_ms);
-            if !is_kept && !covers_cutoff && ![last, last_backup].contains(&Some(n)) {
+            if !is_kept && !covers_cutoff && ![last, last_backup].contains(&Some(index)) {
                 continue;
             }
             expired.remove(entry.manifest.name.as_str());
             let at_ms = cutoff_ms.max(entry.point.time_ms);
             for shard in entry.links.keys() {
-                let needed = self.chain(n, *shard, at_ms).skip(1);
+                let needed = self.chain(index, *shard, at_ms).skip(1);
                 for at in needed.take_while(|at| visited.insert((*at, *shard))) {
                     expired.remove(self.0[at].manifest.name.as_str());
                 }

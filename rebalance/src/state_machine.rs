@@ -11,4 +11,4 @@ mod renames;
 pub use cutover_machine::{CutoverMachine, CutoverVerdict, Reply, Stage, Task};
 pub(crate) use job_action::should_end;
 pub use job_action::{JobAction, wants_cutover};
-pub use renames::{CutoverName, ExistingNames, revert_renames};
+pub use renames::{CutoverName, CutoverRole, ExistingNames, revert_renames};

@@ -40,15 +40,15 @@ impl Verifier {
         Ok(())
     }
 
-    /// Compares the chunk of table `n` after `low`, and returns its upper bound and the rows that differ.
+    /// Compares the chunk of a table after `low`, and returns its upper bound and the rows that differ.
     /// Changes that are not copied yet show up as mismatches too.
     pub(crate) async fn compare_chunk(
         &mut self,
-        n: usize,
+        table_index: usize,
         low: Option<&[Literal]>,
     ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
         let shared = self.shared.clone();
-        let table = &shared.tables[n];
+        let table = &shared.tables[table_index];
         let mut high = None;
         let serving = shared.serving(table);
         for source in &table.sources {
@@ -65,8 +65,15 @@ impl Verifier {
             }
         }
         let rows = table.key.between(low, high.as_deref());
-        let mismatches =
-            find_mismatches(&mut self.conns, n, table, (&table.sources, &serving), &rows).await?;
+        let mismatches = find_mismatches(
+            &mut self.conns,
+            table_index,
+            table,
+            &table.sources,
+            &serving,
+            &rows,
+        )
+        .await?;
         Ok((high, mismatches))
     }
 
@@ -74,13 +81,13 @@ impl Verifier {
     /// of one side, a source or a target, and compares those rows by key.
     async fn compare_listed(
         &mut self,
-        n: usize,
+        table_index: usize,
         side: usize,
         low: Option<&[Literal]>,
     ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
         let shared = self.shared.clone();
-        let table = &shared.tables[n];
-        let key = &shared.tables[n].key;
+        let table = &shared.tables[table_index];
+        let key = &shared.tables[table_index].key;
         let (shard, name) = match side.checked_sub(table.sources.len()) {
             None => (table.sources[side], shared.serving(table)),
             Some(target) => (table.targets[target], table.shadow_sql()),
@@ -93,7 +100,7 @@ impl Verifier {
         let rows = self.conns.on(shard).await?.run(&sql).await?.text_rows()?;
         let listed = rows
             .iter()
-            .map(|row| (n, key.condition_of(&key.literals(row))));
+            .map(|row| (table_index, key.condition_of(&key.literals(row))));
         let mismatches = self.recheck(&listed.collect()).await?;
         Ok((rows.last().map(|row| key.literals(row)), mismatches))
     }

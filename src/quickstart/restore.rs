@@ -94,7 +94,7 @@ fn destination(args: &QuickstartArgs, location: &str) -> Result<BackupDestinatio
 
 async fn restore_with_progress(restore: &ClusterRestore, targets: &RestoreServers) -> Result<()> {
     let progress = TransferProgress::new(0);
-    let mut work = std::pin::pin!(restore.run(targets, false, &progress));
+    let mut work = std::pin::pin!(restore.run(targets, &progress));
     let report = loop {
         if let Ok(report) = tokio::time::timeout(REPORT_INTERVAL, &mut work).await {
             break report?;

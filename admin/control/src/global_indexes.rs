@@ -27,10 +27,18 @@ pub(crate) type VerifyResult = Result<Vec<IndexVerification>, MetaError>;
 /// Verifies the keys of a table, which need not be in the catalog.
 pub(crate) async fn verify(
     cluster: &Cluster,
-    of: (&Catalog, &Arc<Table>),
+    catalog: &Catalog,
+    table: &Arc<Table>,
     scope: VerifyScope,
 ) -> Result<Vec<KeyReport>, IndexError> {
-    rebalance::global_index::verify(cluster.meta.clone(), cluster.shards.clone(), of, scope).await
+    rebalance::global_index::verify(
+        cluster.meta.clone(),
+        cluster.shards.clone(),
+        catalog,
+        table,
+        scope,
+    )
+    .await
 }
 
 /// Verifies all rows of a table, unless the caller goes away.
@@ -52,7 +60,7 @@ pub(crate) async fn serve(
         let catalog = cluster.catalog();
         let table = catalog.tables.get(&name);
         let table = table.ok_or_else(|| Rejected::Missing(format!("table {name}")))?;
-        let reports = verify(&cluster, (&catalog, table), VerifyScope::Full).await;
+        let reports = verify(&cluster, &catalog, table, VerifyScope::Full).await;
         let reports = reports.map_err(|e| refused(e.to_string()))?;
         Ok::<_, MetaError>(reports.into_iter().map(view).collect())
     };
@@ -82,7 +90,7 @@ pub(crate) async fn inspect(
     let until = Instant::now() + SAMPLING_TIME;
     let mut sound = 0;
     for table in &tables {
-        let sample = verify(cluster, (catalog, *table), VerifyScope::Sample);
+        let sample = verify(cluster, catalog, table, VerifyScope::Sample);
         let Ok(reports) = timeout_at(until, sample).await else {
             break;
         };

@@ -132,7 +132,7 @@ pub(crate) fn is_account_statement(text: &[u8]) -> bool {
 
 impl Replay {
     /// Starts a replay of the binlog after `from`, onto a copy that has `base`, up to `target`.
-    pub(crate) fn new([from, base, target]: [GtidSet; 3], mariadb: bool) -> Self {
+    pub(crate) fn new(from: GtidSet, base: GtidSet, target: GtidSet, mariadb: bool) -> Self {
         Self {
             seen: from,
             base,

@@ -12,13 +12,13 @@ pub(super) fn assignments(
     statement: &LoggedStatement<'_>,
     mariadb: bool,
 ) -> Result<Vec<String>, Malformed> {
-    let mut r = Reader::new(statement.status);
+    let mut reader = Reader::new(statement.status);
     let mut out = Vec::new();
     let mut micros = 0;
-    while !r.is_empty() {
-        match r.u8("status variable")? {
+    while !reader.is_empty() {
+        match reader.u8("status variable")? {
             0 => {
-                let options = r.u32("options")?;
+                let options = reader.u32("options")?;
                 let bit = |n: u32| options >> n & 1;
                 out.push(format!("foreign_key_checks = {}", 1 - bit(26)));
                 if mariadb {
@@ -27,14 +27,14 @@ pub(super) fn assignments(
                     out.push(format!("sql_if_exists = {}", bit(28)));
                 }
             }
-            1 => out.push(format!("sql_mode = {}", r.u64("sql_mode")?)),
+            1 => out.push(format!("sql_mode = {}", reader.u64("sql_mode")?)),
             3 => numbers(
-                &mut r,
+                &mut reader,
                 &["auto_increment_increment", "auto_increment_offset"],
                 &mut out,
             )?,
             4 => numbers(
-                &mut r,
+                &mut reader,
                 &[
                     "character_set_client",
                     "collation_connection",
@@ -43,33 +43,34 @@ pub(super) fn assignments(
                 &mut out,
             )?,
             5 => {
-                let zone = String::from_utf8_lossy(short_string(&mut r)?);
+                let zone = String::from_utf8_lossy(short_string(&mut reader)?);
                 out.push(format!("time_zone = {}", quote_string(&zone)));
             }
-            6 => drop(short_string(&mut r)?),
-            7 => numbers(&mut r, &["lc_time_names"], &mut out)?,
-            8 => drop(r.u16("database collation")?),
-            9 | 17 | 129 => drop(r.u64("transaction id")?),
-            11 => drop((short_string(&mut r)?, short_string(&mut r)?)),
+            6 => drop(short_string(&mut reader)?),
+            7 => numbers(&mut reader, &["lc_time_names"], &mut out)?,
+            8 => drop(reader.u16("database collation")?),
+            9 | 17 | 129 => drop(reader.u64("transaction id")?),
+            11 => drop((short_string(&mut reader)?, short_string(&mut reader)?)),
             12 => {
-                let count = r.u8("database count")?;
+                let count = reader.u8("database count")?;
                 for _ in 0..if count == TOO_MANY_DATABASES {
                     0
                 } else {
                     count
                 } {
-                    while r.u8("database name")? != 0 {}
+                    while reader.u8("database name")? != 0 {}
                 }
             }
             13 | 128 => {
-                micros = u32::from(r.u16("microseconds")?) | u32::from(r.u8("microseconds")?) << 16
+                micros = u32::from(reader.u16("microseconds")?)
+                    | u32::from(reader.u8("microseconds")?) << 16
             }
             16 => out.push(format!(
                 "explicit_defaults_for_timestamp = {}",
-                r.u8("flag")?
+                reader.u8("flag")?
             )),
-            18 => numbers(&mut r, &["default_collation_for_utf8mb4"], &mut out)?,
-            19 => out.push(format!("sql_require_primary_key = {}", r.u8("flag")?)),
+            18 => numbers(&mut reader, &["default_collation_for_utf8mb4"], &mut out)?,
+            19 => out.push(format!("sql_require_primary_key = {}", reader.u8("flag")?)),
             // As in a server: codes ascend, and the length of an unknown value is unknown.
             _ => break,
         }
@@ -78,14 +79,18 @@ pub(super) fn assignments(
     Ok(out)
 }
 
-fn numbers(r: &mut Reader<'_>, names: &[&str], out: &mut Vec<String>) -> Result<(), Malformed> {
+fn numbers(
+    reader: &mut Reader<'_>,
+    names: &[&str],
+    out: &mut Vec<String>,
+) -> Result<(), Malformed> {
     for name in names {
-        out.push(format!("{name} = {}", r.u16("session variable")?));
+        out.push(format!("{name} = {}", reader.u16("session variable")?));
     }
     Ok(())
 }
 
-fn short_string<'e>(r: &mut Reader<'e>) -> Result<&'e [u8], Malformed> {
-    let length = r.u8("string length")?;
-    r.bytes(length.into(), "string")
+fn short_string<'e>(reader: &mut Reader<'e>) -> Result<&'e [u8], Malformed> {
+    let length = reader.u8("string length")?;
+    reader.bytes(length.into(), "string")
 }

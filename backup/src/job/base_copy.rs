@@ -26,12 +26,20 @@ const SILENCE_MAX: Duration = Duration::from_secs(300);
 /// The `max_allowed_packet` that a restore uses.
 const PACKET_MAX: usize = 1 << 30;
 
+/// Which instance of a shard to copy.
+#[derive(Clone, Copy)]
+pub(super) enum BaseCopySource {
+    /// A current replica, or the primary if there is none.
+    PreferReplica,
+    Primary,
+}
+
 /// Chooses the instance to copy, once it has finished every XA branch that is prepared by now. The binlog of
 /// the copy has the prepares of all later ones.
 pub(super) async fn source<'s>(
     cx: &JobContext,
     shard: &'s Shard,
-    uses_replicas: bool,
+    wanted: BaseCopySource,
 ) -> Result<&'s Instance, BackupError> {
     let mut primary = cx.shared.connect(shard, shard.primary()).await?;
     let finished = async {
@@ -48,10 +56,9 @@ pub(super) async fn source<'s>(
     };
     let in_doubt = |_| failed("an XA branch stays prepared; see shardctl txn list");
     let finished = timeout(LAG_MAX, finished).await.map_err(in_doubt)??;
-    let replica = if uses_replicas {
-        current_replica(cx, shard, &finished).await
-    } else {
-        None
+    let replica = match wanted {
+        BaseCopySource::PreferReplica => current_replica(cx, shard, &finished).await,
+        BaseCopySource::Primary => None,
     };
     Ok(replica.unwrap_or(shard.primary()))
 }
@@ -101,7 +108,7 @@ pub(super) async fn take(
     } else {
         "stream"
     };
-    let mut chunks = ChunkWriter::new(files, (&shard.name, extension));
+    let mut chunks = ChunkWriter::new(files, &shard.name, extension);
     let position = match method {
         BackupMethod::Logical => Some(dump(cx, shard, instance, &mut chunks).await?),
         BackupMethod::Physical => physical::copy(cx, shard, instance, &mut chunks).await?,

@@ -24,7 +24,8 @@ pub(super) struct FileWriter<'r> {
 impl FileWriter<'_> {
     pub(super) async fn write(
         &self,
-        (stem, extension): (&str, &str),
+        stem: &str,
+        extension: &str,
         content: Vec<u8>,
     ) -> Result<StoredFile, BackupError> {
         let number = self.count.replace(self.count.get() + 1);
@@ -39,18 +40,19 @@ impl FileWriter<'_> {
 /// Divides a stream into files.
 pub(super) struct ChunkWriter<'w> {
     writer: &'w FileWriter<'w>,
-    name: (&'w str, &'static str),
+    stem: &'w str,
+    extension: &'static str,
     /// The content of the current file.
     pub buffer: Vec<u8>,
     files: Vec<StoredFile>,
 }
 
 impl<'w> ChunkWriter<'w> {
-    /// `name` is the stem and the extension of the files.
-    pub(super) fn new(writer: &'w FileWriter<'w>, name: (&'w str, &'static str)) -> Self {
+    pub(super) fn new(writer: &'w FileWriter<'w>, stem: &'w str, extension: &'static str) -> Self {
         Self {
             writer,
-            name,
+            stem,
+            extension,
             buffer: Vec::new(),
             files: Vec::new(),
         }
@@ -69,8 +71,11 @@ impl<'w> ChunkWriter<'w> {
     async fn write_above(&mut self, bytes: usize) -> Result<(), BackupError> {
         if self.buffer.len() > bytes {
             let content = std::mem::take(&mut self.buffer);
-            self.files
-                .push(self.writer.write(self.name, content).await?);
+            self.files.push(
+                self.writer
+                    .write(self.stem, self.extension, content)
+                    .await?,
+            );
         }
         Ok(())
     }

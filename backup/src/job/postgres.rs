@@ -55,7 +55,7 @@ async fn copy(
         .stdout
         .take()
         .ok_or_else(|| failed("pg_dump has no output"))?;
-    let mut chunks = ChunkWriter::new(files, (&shard.name, "pgdump"));
+    let mut chunks = ChunkWriter::new(files, &shard.name, "pgdump");
     let mut piece = vec![0; READ_BYTES];
     let mut is_locked = false;
     loop {

@@ -1,10 +1,11 @@
 //! Produces restore points. A backup and the archive differ only in how many shards need a base copy.
 
+use super::base_copy::{self, BaseCopySource};
 use super::context::{JobContext, REQUEST_TIMEOUT};
 use super::cut::{self, ClusterCut};
 use super::manifest_writer::{FileWriter, ManifestWriter};
 use super::segment::BinlogTail;
-use super::{base_copy, physical, postgres, settings};
+use super::{physical, postgres, settings};
 use crate::error::{BackupError, failed};
 use crate::manifest::{BaseCopy, RestorePoint, ShardPoint, StoredFile};
 use catalog::backup::BackupMethod;
@@ -42,18 +43,18 @@ impl ShardTrack {
 pub(super) struct Recorder<'c> {
     cx: &'c JobContext,
     method: BackupMethod,
-    uses_replicas: bool,
+    source: BaseCopySource,
     positions: PositionReader,
     tracks: BTreeMap<ShardId, ShardTrack>,
 }
 
 impl<'c> Recorder<'c> {
-    pub(super) fn new(cx: &'c JobContext, method: BackupMethod, uses_replicas: bool) -> Self {
+    pub(super) fn new(cx: &'c JobContext, method: BackupMethod, source: BaseCopySource) -> Self {
         let shared = cx.shared.clone();
         Self {
             cx,
             method,
-            uses_replicas,
+            source,
             positions: PositionReader::new(
                 shared.peers,
                 shared.shards,
@@ -95,7 +96,7 @@ impl<'c> Recorder<'c> {
         let cut = &cut;
         let parts = self.tracks.iter_mut().map(async |(id, track)| {
             let name = cut.catalog.shard_name(*id);
-            let part = extend(cx, (name, track), &cut.gtids[id], files).await;
+            let part = extend(cx, name, track, &cut.gtids[id], files).await;
             Ok::<_, BackupError>((
                 *id,
                 part.map_err(|error| error.on(&format!("shard {name}")))?,
@@ -152,13 +153,13 @@ impl<'c> Recorder<'c> {
             }
             cx.progress.begin("copying");
             let method = self.method;
-            let uses_replicas = self.uses_replicas;
+            let source = self.source;
             let new = new
                 .iter()
                 .filter_map(|s| cut.catalog.shards.get(&s.id).zip(cut.gtids.get(&s.id)));
             let copies = new.map(async |(shard, start)| {
                 let copy = async {
-                    let instance = base_copy::source(cx, shard, uses_replicas).await?;
+                    let instance = base_copy::source(cx, shard, source).await?;
                     base_copy::take(cx, shard, instance, method, files).await
                 };
                 let base = copy
@@ -189,7 +190,8 @@ impl<'c> Recorder<'c> {
 /// Stores a shard's binlog up to `target`.
 async fn extend(
     cx: &JobContext,
-    (name, track): (&str, &mut ShardTrack),
+    name: &str,
+    track: &mut ShardTrack,
     target: &GtidSet,
     files: &FileWriter<'_>,
 ) -> Result<ShardPoint, BackupError> {
@@ -255,5 +257,5 @@ async fn write_state(
         ..cx.shared.meta.state().await?
     };
     let text = serde_json::to_vec(&state.without_proxies(cut.time_ms)).map_err(failed)?;
-    files.write(("metadata", "json"), text).await
+    files.write("metadata", "json", text).await
 }

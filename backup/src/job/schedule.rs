@@ -1,5 +1,6 @@
 //! The schedule job: starts periodic backups, archives the binlogs, and deletes what has expired.
 
+use super::base_copy::BaseCopySource;
 use super::context::{AUDIT_USER, JobContext};
 use super::manifest_writer::{ARCHIVE, ManifestWriter};
 use super::recorder::Recorder;
@@ -86,7 +87,11 @@ impl ScheduleRun<'_> {
         };
         let mut ticks = tokio::time::interval(Duration::from_millis(interval_ms));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut recorder = Recorder::new(self.cx, self.schedule.options.method, true);
+        let mut recorder = Recorder::new(
+            self.cx,
+            self.schedule.options.method,
+            BaseCopySource::PreferReplica,
+        );
         let mut writer = None;
         let mut is_resumed = false;
         loop {

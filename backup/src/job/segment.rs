@@ -67,7 +67,7 @@ impl BinlogTail {
         shard: &str,
         files: &FileWriter<'_>,
     ) -> Result<Vec<StoredFile>, BackupError> {
-        let mut chunks = ChunkWriter::new(files, (shard, "binlog"));
+        let mut chunks = ChunkWriter::new(files, shard, "binlog");
         let mut is_reached = at.contains(target);
         let mut last_change = Instant::now();
         while !is_reached || !self.reader.is_between_transactions() {

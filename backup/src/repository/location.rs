@@ -15,13 +15,8 @@ const RETRIES_MAX: usize = 4;
 const RETRY_TIME: Duration = Duration::from_secs(60);
 
 /// Opens `s3://bucket/prefix`, with the `AWS_*` environment variables, or a directory. Returns `None` for a
-/// missing directory, unless it `creates` one.
-pub(super) fn open(
-    location: &str,
-    creates: bool,
-) -> Result<Option<Arc<dyn ObjectStore>>, BackupError> {
-    let unusable =
-        |why: &dyn std::fmt::Display| BackupError::Refused(format!("cannot use {location}: {why}"));
+/// missing directory.
+pub(super) fn open(location: &str) -> Result<Option<Arc<dyn ObjectStore>>, BackupError> {
     if let Some(rest) = location.strip_prefix("s3://") {
         // The HTTP client needs a process-wide provider; an error means that there is one.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
@@ -36,12 +31,13 @@ pub(super) fn open(
         let allows_http = value(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
         if value(AmazonS3ConfigKey::Endpoint).starts_with("http://") && allows_http == "false" {
             return Err(unusable(
-                &"AWS_ENDPOINT has no TLS; use https, or set AWS_ALLOW_HTTP=true",
+                location,
+                "AWS_ENDPOINT has no TLS; use https, or set AWS_ALLOW_HTTP=true",
             ));
         }
         let store = builder.with_bucket_name(bucket).with_retry(retry).build();
         return Ok(Some(Arc::new(PrefixStore::new(
-            store.map_err(|e| unusable(&e))?,
+            store.map_err(|e| unusable(location, e))?,
             prefix,
         ))));
     }
@@ -51,20 +47,31 @@ pub(super) fn open(
             "{location} is neither an absolute directory nor s3://BUCKET/PREFIX"
         ));
     }
-    if creates {
+    if !path.try_exists().map_err(|e| unusable(location, e))? {
+        return Ok(None);
+    }
+    let store = LocalFileSystem::new_with_prefix(path).map_err(|e| unusable(location, e))?;
+    Ok(Some(Arc::new(
+        store.with_fsync(true).with_automatic_cleanup(true),
+    )))
+}
+
+/// Like [`open`], but creates a missing directory.
+pub(super) fn create(location: &str) -> Result<Arc<dyn ObjectStore>, BackupError> {
+    let path = Path::new(location);
+    if path.is_absolute() {
         let created = std::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(path);
-        created.map_err(|e| unusable(&e))?;
+        created.map_err(|e| unusable(location, e))?;
         hide_if_empty(path);
-    } else if !path.try_exists().map_err(|e| unusable(&e))? {
-        return Ok(None);
     }
-    let store = LocalFileSystem::new_with_prefix(path).map_err(|e| unusable(&e))?;
-    Ok(Some(Arc::new(
-        store.with_fsync(true).with_automatic_cleanup(true),
-    )))
+    open(location)?.ok_or_else(|| failed(missing(location)))
+}
+
+fn unusable(location: &str, why: impl std::fmt::Display) -> BackupError {
+    BackupError::Refused(format!("cannot use {location}: {why}"))
 }
 
 /// Closes an empty directory to other users, if this one owns it: it is about to hold all rows.

@@ -94,7 +94,7 @@ pub(super) async fn load(
     }
     let mut conn = target.connect_for_load().await?;
     conn.run(replay::SESSION).await?;
-    let mut replay = Replay::new([from, position, end], conn.mariadb);
+    let mut replay = Replay::new(from, position, end, conn.mariadb);
     let mut files = std::pin::pin!(read(
         repository,
         chain.parts.iter().flat_map(|part| &part.binlog)

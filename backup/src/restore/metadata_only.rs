@@ -1,7 +1,7 @@
 //! Recovers a cluster whose shards are intact, but whose metadata nodes are all lost.
 
-use super::handoff;
 use super::target::{connect, value};
+use super::{MetadataRecoveryOptions, handoff};
 use crate::binlog::event::{EventReader, Meaning};
 use crate::binlog::replay::is_account_statement;
 use crate::error::{BackupError, failed, refused};
@@ -21,7 +21,7 @@ pub(super) async fn recover(
     point: &RestorePoint,
     mut state: State,
     login: &InstanceLogin,
-    (dry_run, force): (bool, bool),
+    options: MetadataRecoveryOptions,
 ) -> Result<(), BackupError> {
     let mut primaries = Vec::new();
     for (shard, part) in state.catalog.shards.values().zip(point.shards.values()) {
@@ -31,9 +31,9 @@ pub(super) async fn recover(
         }
         let (host, port) = shard.primary().address();
         let checked = async {
-            let mut conn = connect(login, (host, port)).await?;
+            let mut conn = connect(login, host, port).await?;
             check_primary(&mut conn, &state.catalog.cluster).await?;
-            if !force {
+            if !options.force {
                 let from = part.gtids.parse().map_err(failed)?;
                 let to = conn.executed().await?;
                 let unchanged = check_no_schema_change(shard, login, from, &to).await;
@@ -46,7 +46,7 @@ pub(super) async fn recover(
         let label = format!("shard {} at {host}:{port}", shard.name);
         primaries.push(checked.await.map_err(|error| error.on(&label))?);
     }
-    if dry_run {
+    if options.dry_run {
         return Ok(());
     }
     for conn in &mut primaries {

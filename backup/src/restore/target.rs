@@ -1,8 +1,8 @@
 //! The server that receives one shard: the checks that protect other data, and its new identity.
 
-use super::handoff;
+use super::{base_of, handoff};
 use crate::error::{BackupError, failed, refused};
-use crate::manifest::BaseCopy;
+use crate::timeline::PointPlan;
 use catalog::backup::BackupMethod;
 use catalog::{Catalog, ShardId, State};
 use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
@@ -32,7 +32,8 @@ const GLOBALS: [(&str, &str); 2] = [
 
 pub(super) async fn connect(
     login: &InstanceLogin,
-    (host, port): (&str, u16),
+    host: &str,
+    port: u16,
 ) -> Result<InstanceConn, BackupError> {
     let connected =
         tokio::time::timeout(CONNECT_TIMEOUT, InstanceConn::connect(login, (host, port))).await;
@@ -69,13 +70,16 @@ pub(super) struct RestoreTarget {
 }
 
 impl RestoreTarget {
-    /// Connects to the server for a shard of `catalog`, and checks that it may be overwritten.
+    /// Connects to the server for a shard of `plan`, and checks that it may be overwritten.
     pub(super) async fn check(
         login: &InstanceLogin,
         address: &(String, u16),
-        (catalog, shard, mariadb): (&Catalog, ShardId, bool),
-        (backup, base): (&str, &BaseCopy),
+        catalog: &Catalog,
+        plan: &PointPlan<'_>,
+        shard: ShardId,
     ) -> Result<Self, BackupError> {
+        let mariadb = plan.manifest.mariadb;
+        let chain = &plan.shards[&shard];
         let label = format!(
             "shard {} at {}:{}",
             catalog.shard_name(shard),
@@ -83,7 +87,7 @@ impl RestoreTarget {
             address.1
         );
         let checked = async {
-            let mut conn = connect(login, (&address.0, address.1)).await?;
+            let mut conn = connect(login, &address.0, address.1).await?;
             if conn.mariadb != mariadb {
                 return refused(format!(
                     "the backup needs a {} server",
@@ -102,9 +106,9 @@ impl RestoreTarget {
             if is_replicating || !status.is_writable {
                 return refused("the server is a replica, or read-only");
             }
-            match base.method {
+            match base_of(chain)?.method {
                 BackupMethod::Logical => check_empty(&mut conn).await?,
-                BackupMethod::Physical => check_extracted(&mut conn, backup, shard).await?,
+                BackupMethod::Physical => check_extracted(&mut conn, chain.backup, shard).await?,
             }
             Ok(conn)
         };
@@ -177,7 +181,7 @@ impl RestoreTarget {
         self.conn
             .run("SET GLOBAL max_allowed_packet = 1073741824")
             .await?;
-        let connected = connect(&self.login, (&self.address.0, self.address.1)).await;
+        let connected = connect(&self.login, &self.address.0, self.address.1).await;
         self.conn
             .run(&format!(
                 "SET GLOBAL max_allowed_packet = {}",
@@ -191,7 +195,7 @@ impl RestoreTarget {
     pub(super) async fn reset_globals(&self) {
         let Some(reset) = &self.reset else { return };
         let done = async {
-            connect(&self.login, (&self.address.0, self.address.1))
+            connect(&self.login, &self.address.0, self.address.1)
                 .await?
                 .run(reset)
                 .await

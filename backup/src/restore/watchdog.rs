@@ -93,7 +93,7 @@ impl WatchedServer {
     }
 
     async fn probe(&self) -> Result<(), BackupError> {
-        let mut conn = connect(&self.login, (&self.address.0, self.address.1)).await?;
+        let mut conn = connect(&self.login, &self.address.0, self.address.1).await?;
         conn.run(PROBE).await?;
         Ok(conn.conn.disconnect().await?)
     }

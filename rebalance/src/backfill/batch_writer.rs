@@ -16,8 +16,11 @@ use wire::reply::OkPacket;
 /// may not have stored the rows unchanged.
 pub(crate) async fn copy(
     writers: &mut ShardConns,
-    (table, placer, needs_verification): (&MovingTable, &RowPlacer, &Cell<bool>),
-    (source, mut rows): (&mut ServerConn, RowStream),
+    table: &MovingTable,
+    placer: &RowPlacer,
+    needs_verification: &Cell<bool>,
+    source: &mut ServerConn,
+    mut rows: RowStream,
     verb: &str,
 ) -> Result<Option<u64>, ReshardError> {
     let mut batches: BTreeMap<ShardId, Batch> = BTreeMap::new();

@@ -144,6 +144,18 @@ impl Checkpoint {
         Ok(found.is_some_and(|(_, mismatches)| mismatches > 0))
     }
 
+    /// Stores the point in this server's binlog at which catch-up starts.
+    pub(crate) async fn set_start_point(
+        self,
+        conn: &mut ServerConn,
+        point: &ResumePoint,
+        primaries: &Primaries,
+    ) -> Result<(), ReshardError> {
+        let has_mismatches = false;
+        self.set_resume_point(conn, point, Some(primaries), has_mismatches)
+            .await
+    }
+
     /// Stores a point in this server's binlog. `primaries` is `None` while the shadow tables need a repair.
     pub(crate) async fn set_resume_point(
         self,

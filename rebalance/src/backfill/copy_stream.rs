@@ -182,7 +182,7 @@ pub(crate) struct CopyStream {
 }
 
 impl CopyStream {
-    fn new(source: ShardId, shared: Rc<SharedState>, (read, write): (Role, Role)) -> Self {
+    fn new(source: ShardId, shared: Rc<SharedState>, read: Role, write: Role) -> Self {
         CopyStream {
             source,
             state: Rc::default(),
@@ -202,8 +202,12 @@ impl CopyStream {
         shared: Rc<SharedState>,
         changes: Rc<ChangeQueue>,
     ) -> Result<CopyStream, ReshardError> {
-        let roles = (Role::Read(source), Role::Write(source));
-        let mut stream = Self::new(source, shared.clone(), roles);
+        let mut stream = Self::new(
+            source,
+            shared.clone(),
+            Role::Read(source),
+            Role::Write(source),
+        );
         stream.changes = changes;
         let conn = stream.readers.on(source).await?;
         shared.primaries.check(source, conn).await?;
@@ -232,13 +236,14 @@ impl CopyStream {
     pub(crate) async fn run(mut self) {
         let state = self.state.clone();
         let shared = self.shared.clone();
-        let mut last_chunk = (0, Duration::ZERO);
+        let mut chunk_rows = 0;
+        let mut chunk_time = Duration::ZERO;
         let mut ended = Instant::now();
         loop {
             // Use the current limits, so that lifting one ends the rest early.
             let rate = &self.shared.rows_per_second;
             let percent = &self.shared.work_percent;
-            let rests_until = ended + rest_time(last_chunk, rate.get(), percent.get());
+            let rests_until = ended + rest_time(chunk_rows, chunk_time, rate.get(), percent.get());
             let step = async {
                 let _guard = state.step_lock.lock().await;
                 let changed = self.copy_changes().await?;
@@ -252,7 +257,8 @@ impl CopyStream {
             };
             match step.await {
                 Ok((_, Some(rows), took)) => {
-                    last_chunk = (rows, took);
+                    chunk_rows = rows;
+                    chunk_time = took;
                     ended = Instant::now();
                 }
                 Ok((true, None, _)) => {}
@@ -341,7 +347,7 @@ impl CopyStream {
     }
 
     async fn copy_keys(&mut self, keys: ChangedKeys) -> Result<(), ReshardError> {
-        for (n, keys) in keys {
+        for (table_index, keys) in keys {
             let mut rows = Vec::new();
             let mut by_shadow = Vec::new();
             for changed in keys {
@@ -351,10 +357,10 @@ impl CopyStream {
                 }
             }
             for some in by_shadow.chunks(CHANGED_MAX) {
-                self.copy_by_shadow_rows(n, some).await?;
+                self.copy_by_shadow_rows(table_index, some).await?;
             }
             for some in rows.chunks(CHANGED_MAX) {
-                self.copy_rows(n, some).await?;
+                self.copy_rows(table_index, some).await?;
             }
         }
         Ok(())
@@ -363,10 +369,10 @@ impl CopyStream {
     /// Copies again the rows whose shadow rows match one of the conditions.
     async fn copy_by_shadow_rows(
         &mut self,
-        n: usize,
+        table_index: usize,
         conditions: &[Box<str>],
     ) -> Result<(), ReshardError> {
-        let table = &self.shared.tables.clone()[n];
+        let table = &self.shared.tables.clone()[table_index];
         let key = &table.key;
         let met = conditions.join(" OR ");
         for target in &table.targets {
@@ -388,17 +394,21 @@ impl CopyStream {
                 if low.is_none() {
                     break;
                 }
-                self.copy_rows(n, &named).await?;
+                self.copy_rows(table_index, &named).await?;
             }
         }
         Ok(())
     }
 
     /// Brings these rows up to date in the shadow table.
-    async fn copy_rows(&mut self, n: usize, keys: &[Box<str>]) -> Result<(), ReshardError> {
+    async fn copy_rows(
+        &mut self,
+        table_index: usize,
+        keys: &[Box<str>],
+    ) -> Result<(), ReshardError> {
         let shared = self.shared.clone();
         let rows = keys.join(" OR ");
-        let table = &shared.tables[n];
+        let table = &shared.tables[table_index];
         let _guard = if table.needs_serial_steps() {
             Some(shared.relocation_lock.lock().await)
         } else {
@@ -419,8 +429,15 @@ impl CopyStream {
             } else {
                 &table.sources
             };
-            let more =
-                find_mismatches(&mut self.writers, n, table, (compared, &serving), &rows).await?;
+            let more = find_mismatches(
+                &mut self.writers,
+                table_index,
+                table,
+                compared,
+                &serving,
+                &rows,
+            )
+            .await?;
             self.add_mismatches(more).await?;
         }
         Ok(())
@@ -434,13 +451,13 @@ impl CopyStream {
             tables
                 .iter()
                 .find(|(_, (_, is_done))| !is_done)
-                .map(|(n, (rows, _))| (*n, *rows))
+                .map(|(table_index, (rows, _))| (*table_index, *rows))
         };
-        let Some((n, before)) = next else {
+        let Some((table_index, before)) = next else {
             return Ok(None);
         };
         let shared = self.shared.clone();
-        let table = &shared.tables[n];
+        let table = &shared.tables[table_index];
         let checkpoint = shared.checkpoint;
         let source = self.source;
         let _guard = if table.needs_serial_steps() {
@@ -463,7 +480,7 @@ impl CopyStream {
             commit_wait::wait_for(conn, table, &serving, &chunk).await?;
         }
         let rows = self
-            .copy_from(table, source, (&chunk, Read::Snapshot))
+            .copy_from(table, source, &chunk, Read::Snapshot)
             .await?;
         let copied = match high {
             Some(high) => BackfillPosition::UpTo(high),
@@ -475,7 +492,10 @@ impl CopyStream {
             .set_backfill_position(conn, table.id, &copied, all)
             .await?;
         let is_done = copied == BackfillPosition::Complete;
-        self.state.tables.borrow_mut().insert(n, (all, is_done));
+        self.state
+            .tables
+            .borrow_mut()
+            .insert(table_index, (all, is_done));
         Ok(Some(rows))
     }
 }

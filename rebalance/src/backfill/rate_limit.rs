@@ -34,7 +34,7 @@ impl Drop for StreamPermit<'_> {
 
 /// Returns how long a stream rests after copying `rows` in `took`, given the limits on rows per second (0
 /// means unlimited) and on the percentage of time spent working.
-pub(crate) fn rest_time((rows, took): (u64, Duration), per_second: u64, percent: u8) -> Duration {
+pub(crate) fn rest_time(rows: u64, took: Duration, per_second: u64, percent: u8) -> Duration {
     let mut due = took * 100 / u32::from(percent.clamp(1, 100));
     if per_second > 0 {
         due = due.max(Duration::from_secs_f64(rows as f64 / per_second as f64));
@@ -63,7 +63,7 @@ mod tests {
     fn streams_rest_for_the_stricter_limit() {
         let rows = 5_000;
         let took = Duration::from_secs(1);
-        let seconds = |per_second, percent| rest_time((rows, took), per_second, percent).as_secs();
+        let seconds = |per_second, percent| rest_time(rows, took, per_second, percent).as_secs();
         assert_eq!(seconds(0, 100), 0);
         assert_eq!(seconds(1_000, 100), 4);
         assert_eq!(seconds(1_000, 10), 9);

@@ -11,7 +11,8 @@ pub(crate) async fn measure(
     conn: &mut ServerConn,
     catalog: &Catalog,
     table: &MovingTable,
-    (copy, rows): (&str, &str),
+    copy: &str,
+    rows: &str,
     limit: u64,
 ) -> Result<MoveSize, ReshardError> {
     let sql = format!(

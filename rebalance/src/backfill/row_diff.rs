@@ -17,9 +17,6 @@ const NAMED_MAX: usize = 250;
 /// A row that differed: its table's index in the job, and the condition that identifies it.
 pub(crate) type Mismatch = (usize, String);
 
-/// One side of a comparison: the shards, and the table's quoted name on them.
-type Side<'s> = (&'s [ShardId], &'s str);
-
 /// Returns the FROM clause for the rows of `copy` that match a condition, in the shadow table's form.
 async fn rows_of(
     conn: &mut ServerConn,
@@ -47,7 +44,8 @@ async fn rows_of(
 async fn checksum(
     conns: &mut ShardConns,
     table: &MovingTable,
-    (shards, copy): Side<'_>,
+    shards: &[ShardId],
+    copy: &str,
     rows: &str,
 ) -> Result<(u64, u64), ReshardError> {
     let print = &table.fingerprint;
@@ -70,7 +68,8 @@ async fn checksum(
 async fn fingerprints(
     conns: &mut ShardConns,
     table: &MovingTable,
-    (shards, copy): Side<'_>,
+    shards: &[ShardId],
+    copy: &str,
     rows: &str,
 ) -> Result<BTreeMap<String, u64>, ReshardError> {
     let print = &table.fingerprint;
@@ -94,13 +93,14 @@ async fn fingerprints(
     Ok(out)
 }
 
-/// Returns the rows matching the condition `rows` that differ between the serving and the shadow table. `n`
-/// is the table's index in the job.
+/// Returns the rows matching the condition `rows` that differ between the serving and the shadow table.
+/// `serving` is the quoted name of the serving table on `sources`.
 pub(crate) async fn find_mismatches(
     conns: &mut ShardConns,
-    n: usize,
+    table_index: usize,
     table: &MovingTable,
-    serving: Side<'_>,
+    sources: &[ShardId],
+    serving: &str,
     rows: &str,
 ) -> Result<BTreeSet<Mismatch>, ReshardError> {
     let next = table.shadow_sql();
@@ -111,26 +111,26 @@ pub(crate) async fn find_mismatches(
         _ => table.targets.len().max(1),
     };
     let pairs = if table.is_local() {
-        Vec::from_iter(serving.0.chunks(1).map(|own| ((own, serving.1), own)))
+        Vec::from_iter(sources.chunks(1).map(|own| (own, own)))
     } else {
         Vec::from_iter(
             table
                 .targets
                 .chunks(together)
-                .map(|targets| (serving, targets)),
+                .map(|targets| (sources, targets)),
         )
     };
     let expected = table.verified_rows(rows);
-    for (serving, targets) in pairs {
-        let old = checksum(conns, table, serving, &expected).await?;
-        if old == checksum(conns, table, (targets, &next), rows).await? {
+    for (sources, targets) in pairs {
+        let old = checksum(conns, table, sources, serving, &expected).await?;
+        if old == checksum(conns, table, targets, &next, rows).await? {
             continue;
         }
-        let old = fingerprints(conns, table, serving, &expected).await?;
-        let new = fingerprints(conns, table, (targets, &next), rows).await?;
+        let old = fingerprints(conns, table, sources, serving, &expected).await?;
+        let new = fingerprints(conns, table, targets, &next, rows).await?;
         let keys = old.keys().chain(new.keys());
         let differing = keys.filter(|key| old.get(*key) != new.get(*key));
-        out.extend(differing.map(|key| (n, key.clone())));
+        out.extend(differing.map(|key| (table_index, key.clone())));
     }
     Ok(out)
 }
@@ -152,7 +152,7 @@ pub(crate) async fn recheck(
         for some in rows.chunks(NAMED_MAX) {
             let copy = serving(table);
             let rows = some.join(" OR ");
-            out.extend(find_mismatches(conns, n, table, (&table.sources, &copy), &rows).await?);
+            out.extend(find_mismatches(conns, n, table, &table.sources, &copy, &rows).await?);
         }
     }
     Ok(out)

@@ -70,7 +70,7 @@ pub(crate) async fn prepare(
         }
         let point = start_point(&mut conn).await?;
         checkpoint
-            .set_resume_point(&mut conn, &point, Some(primaries), false)
+            .set_start_point(&mut conn, &point, primaries)
             .await?;
         out.points.insert(shard, point);
     }

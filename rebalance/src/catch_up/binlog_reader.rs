@@ -127,7 +127,7 @@ impl BinlogReader {
                 }
             }
             EventContent::Statement { database, text } => {
-                self.statement((database, text), event.written_s)?;
+                self.statement(database, text, event.written_s)?;
             }
             EventContent::PartialUpdate { table_id } => self.partial_update(*table_id)?,
             EventContent::Unreadable(why) => {
@@ -247,7 +247,8 @@ impl BinlogReader {
 
     fn statement(
         &mut self,
-        (database, text): (&[u8], &[u8]),
+        database: &[u8],
+        text: &[u8],
         written_s: u32,
     ) -> Result<(), ReshardError> {
         let text = String::from_utf8_lossy(text);

@@ -39,7 +39,8 @@ pub(crate) enum AttemptOutcome {
 /// Returns why the attempt was interrupted; statements may still be buffered.
 pub(crate) async fn run_attempt(
     cx: &JobContext,
-    (mut machine, mut task): (CutoverMachine, Task),
+    mut machine: CutoverMachine,
+    mut task: Task,
     pause: Duration,
     tables: &mut impl BufferedTables,
 ) -> Result<AttemptOutcome, ReshardError> {

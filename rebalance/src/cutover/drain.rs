@@ -11,7 +11,8 @@ use tokio::time::Instant;
 /// Waits until every proxy has reached `epoch` and no statement on the tables that was planned earlier is
 /// still running.
 pub(crate) async fn wait_for_epoch(
-    (servers, peers): (&Servers, &Peers),
+    servers: &Servers,
+    peers: &Peers,
     mut tables: Vec<TableName>,
     epoch: u64,
     until: Instant,
@@ -45,13 +46,14 @@ pub(crate) async fn wait_for_calls(
         return Ok(());
     }
     let epoch = servers.meta.watch().borrow().epoch;
-    wait_for_epoch((servers, peers), routines, epoch, Instant::now() + TIMEOUT).await
+    wait_for_epoch(servers, peers, routines, epoch, Instant::now() + TIMEOUT).await
 }
 
 /// Waits until no session has a table claim, which lets its statements run despite the buffering. Server
 /// locks do not reveal claims: a statement can name a table without locking it.
 pub(crate) async fn wait_for_claims(
-    (servers, peers): (&Servers, &Peers),
+    servers: &Servers,
+    peers: &Peers,
     epoch: u64,
     until: Instant,
     ended_by: Instant,

@@ -20,7 +20,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Returns the tables that the catalog places on an external server, each with its shadow table's name.
 fn pending_renames<'c>(
-    (servers, catalog): (&Servers, &'c Catalog),
+    servers: &Servers,
+    catalog: &'c Catalog,
     reshard: &Reshard,
     external: ShardId,
 ) -> Vec<(&'c Table, TableName)> {
@@ -45,13 +46,14 @@ fn pending_renames<'c>(
 
 /// Renames the pending tables on one server; idempotent. Must not run while statements are buffered.
 pub(crate) async fn rename_on(
-    of: (&Servers, &Catalog),
+    servers: &Servers,
+    catalog: &Catalog,
     reshard: &Reshard,
     external: ShardId,
     conn: &mut ServerConn,
 ) -> Result<(), ReshardError> {
     let mut waiting = Vec::new();
-    for (table, copy) in pending_renames(of, reshard, external) {
+    for (table, copy) in pending_renames(servers, catalog, reshard, external) {
         if table_size(conn, &copy).await?.is_some() {
             waiting.push((table, copy));
         }
@@ -79,14 +81,14 @@ pub(crate) async fn rename_on(
 
 /// Renames the pending tables on every external server that has any.
 pub(crate) async fn rename_on_all(
-    of: (&Servers, &Catalog),
+    servers: &Servers,
+    catalog: &Catalog,
     reshard: &Reshard,
 ) -> Result<(), ReshardError> {
-    let (servers, catalog) = of;
     for external in catalog.external_servers.keys() {
-        if !pending_renames(of, reshard, *external).is_empty() {
+        if !pending_renames(servers, catalog, reshard, *external).is_empty() {
             let mut conn = servers.open(*external, Role::Cutover).await?;
-            rename_on(of, reshard, *external, &mut conn).await?;
+            rename_on(servers, catalog, reshard, *external, &mut conn).await?;
         }
     }
     Ok(())
@@ -95,14 +97,15 @@ pub(crate) async fn rename_on_all(
 /// Retries [`rename_on_all`] right after a cutover. A job can end without an unreachable external server, and
 /// ends immediately after a rollback, so a short outage must not leave the tables without their names.
 pub(crate) async fn rename_with_retries(
-    of: (&Servers, &Catalog),
+    servers: &Servers,
+    catalog: &Catalog,
     reshard: &Reshard,
     report: &ProgressReporter,
 ) {
     let mut retries = Backoff::fixed(RETRY_PAUSE).within(EXTERNAL_TIMEOUT);
-    while let Err(error) = rename_on_all(of, reshard).await {
+    while let Err(error) = rename_on_all(servers, catalog, reshard).await {
         report.publish_error(&error).await;
-        if of.0.check_driver().await.is_err() || !retries.wait().await {
+        if servers.check_driver().await.is_err() || !retries.wait().await {
             return;
         }
     }

@@ -83,7 +83,8 @@ fn collect_results<T>(
 
 /// Locks the buffered tables that a shard has.
 pub(crate) async fn lock_tables(
-    (servers, plan): (&Servers, &CopyPlan),
+    servers: &Servers,
+    plan: &CopyPlan,
     shard: ShardId,
     conn: &mut ServerConn,
 ) -> Result<(), ReshardError> {
@@ -197,7 +198,8 @@ pub(crate) fn has_foreign_keys(plan: &CopyPlan) -> bool {
 impl<'r> Cutover<'r> {
     /// Opens every connection that is needed while statements are buffered.
     pub(crate) async fn open(
-        (servers, peers): (&'r Servers, &'r Peers),
+        servers: &'r Servers,
+        peers: &'r Peers,
         plan: &'r CopyPlan,
         shared: &'r SharedState,
         streams: &'r StreamStates,
@@ -240,9 +242,9 @@ impl<'r> Cutover<'r> {
         transactions_wait: Duration,
     ) -> Result<(), ReshardError> {
         let buffered = self.plan.buffered();
-        wait_for_epoch((self.servers, self.peers), buffered, epoch, until).await?;
+        wait_for_epoch(self.servers, self.peers, buffered, epoch, until).await?;
         let unused_by = until.min(Instant::now() + transactions_wait);
-        wait_for_claims((self.servers, self.peers), epoch, until, unused_by).await?;
+        wait_for_claims(self.servers, self.peers, epoch, until, unused_by).await?;
         self.wait_until_unused(unused_by).await?;
         let plan = self.plan;
         if !plan.method.is_table_swap() {
@@ -281,10 +283,11 @@ impl<'r> Cutover<'r> {
 
     /// Waits until no open transaction has used the tables, by briefly locking all of them at once.
     async fn wait_until_unused(&mut self, until: Instant) -> Result<(), ReshardError> {
-        let of = (self.servers, self.plan);
+        let servers = self.servers;
+        let plan = self.plan;
         loop {
             let began = Instant::now();
-            let lock = |shard, conn| lock_tables(of, shard, conn);
+            let lock = |shard, conn| lock_tables(servers, plan, shard, conn);
             let mut locked = run_on_all(&mut self.conns, lock).await;
             locked.extend(run_on_all(&mut self.others, lock).await);
             for conns in [&mut self.conns, &mut self.others] {
@@ -498,10 +501,10 @@ impl<'r> Cutover<'r> {
             serving: self.plan.serving.other(),
             ..self.shared.checkpoint
         };
-        let primaries = Some(&self.shared.primaries);
+        let primaries = &self.shared.primaries;
         let begun = run_on_all(&mut self.conns, |_, conn| async move {
             if let Some(end) = conn.binlog_end().await? {
-                back.set_resume_point(conn, &end, primaries, false).await?;
+                back.set_start_point(conn, &end, primaries).await?;
             }
             Ok(())
         });

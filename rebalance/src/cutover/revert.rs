@@ -10,7 +10,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
-use crate::state_machine::{CutoverName, ExistingNames, revert_renames};
+use crate::state_machine::{CutoverName, CutoverRole, ExistingNames, revert_renames};
 use catalog::reshard::ReshardMethod;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
@@ -62,7 +62,8 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
             foreign_keys::drop_all(&mut conn, table, &table.shadow).await?;
         }
         let gives = !table.keeps_source && table.holders.contains(&shard);
-        let pairs = revert_renames(there, gives, table.targets.contains(&shard));
+        let gets = table.targets.contains(&shard);
+        let pairs = revert_renames(there, CutoverRole { gives, gets });
         if there.own && !pairs.is_empty() {
             triggers::drop_all(&mut conn, table).await?;
             foreign_keys::drop_all(&mut conn, table, &table.name).await?;

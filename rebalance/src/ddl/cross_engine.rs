@@ -34,9 +34,11 @@ pub type TranslationResult = Result<Translation, Vec<String>>;
 
 /// Translates a table from server `from` to server `to`, applying the substitutions in `collations`.
 pub async fn translate(
-    (meta, shards): (Arc<dyn MetaService>, Arc<ShardDirectory>),
+    meta: Arc<dyn MetaService>,
+    shards: Arc<ShardDirectory>,
     table: &Table,
-    (from, to): (ShardId, ShardId),
+    from: ShardId,
+    to: ShardId,
     collations: &CollationMap,
 ) -> Result<TranslationResult, ReshardError> {
     let servers = Servers {

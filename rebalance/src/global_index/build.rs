@@ -70,6 +70,13 @@ enum ChunkOutcome {
     Suspects(Vec<KeyTuple>),
 }
 
+/// What a write does to the owner of a value that has an entry already.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ExistingEntry {
+    Keep,
+    Overwrite,
+}
+
 impl IndexBuild {
     pub(super) fn new(
         servers: &Servers,
@@ -221,7 +228,7 @@ impl KeyScan<'_> {
             return Ok(ChunkOutcome::Suspects(suspects));
         }
         for (shard, entries) in self.key.entries_of(&restorable).await? {
-            self.write(shard, &entries, false).await?;
+            self.write(shard, &entries, ExistingEntry::Keep).await?;
         }
         Ok(ChunkOutcome::Indexed(rows.len()))
     }
@@ -230,7 +237,7 @@ impl KeyScan<'_> {
     async fn index_rows(&mut self, rows: &[RowValues]) -> Result<Vec<KeyTuple>, IndexError> {
         let source = self.source;
         for (shard, entries) in self.key.entries_of(rows).await? {
-            if self.write(shard, &entries, false).await? == entries.len() as u64 {
+            if self.write(shard, &entries, ExistingEntry::Keep).await? == entries.len() as u64 {
                 continue;
             }
             let taken = self.key.unmatched(shard, entries).await?;
@@ -240,7 +247,7 @@ impl KeyScan<'_> {
             if !suspects.is_empty() {
                 return Ok(suspects);
             }
-            self.write(shard, &taken, true).await?;
+            self.write(shard, &taken, ExistingEntry::Overwrite).await?;
         }
         Ok(Vec::new())
     }
@@ -250,7 +257,7 @@ impl KeyScan<'_> {
         &mut self,
         shard: ShardId,
         entries: &[RowEntry],
-        overwrites_owners: bool,
+        existing: ExistingEntry,
     ) -> Result<u64, IndexError> {
         let keys = &self.key.rows.keys;
         let key = &self.key.rows.key;
@@ -260,7 +267,7 @@ impl KeyScan<'_> {
         let mut affected = 0;
         for some in entries.chunks(BATCH_VALUES) {
             let some = Vec::from_iter(some.iter().map(|(value, owner)| (value, owner)));
-            let sql = if overwrites_owners {
+            let sql = if existing == ExistingEntry::Overwrite {
                 keys.overwrite_entries(key, index, &some)
             } else {
                 keys.insert_entries(key, index, &some) + " ON DUPLICATE KEY UPDATE k0 = k0"

@@ -104,7 +104,8 @@ impl IndexJobHandler {
         let catalog = self.create_indexes(lease, name).await?;
         let until = Instant::now() + BARRIER_TIMEOUT;
         wait_for_epoch(
-            (&self.servers, &self.peers),
+            &self.servers,
+            &self.peers,
             vec![name.clone()],
             catalog.epoch,
             until,

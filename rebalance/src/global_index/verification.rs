@@ -52,7 +52,8 @@ pub struct KeyReport {
 pub async fn verify(
     meta: Arc<dyn MetaService>,
     shards: Arc<ShardDirectory>,
-    (catalog, table): (&Catalog, &Arc<Table>),
+    catalog: &Catalog,
+    table: &Arc<Table>,
     scope: VerifyScope,
 ) -> Result<Vec<KeyReport>, IndexError> {
     let servers = Servers::without_job(meta, shards);

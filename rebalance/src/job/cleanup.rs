@@ -48,7 +48,7 @@ async fn clean_up_on(
     let job = servers.job;
     let mut conn = servers.open(shard, Role::Prepare).await?;
     // Rename pending tables first, so that a serving table is not dropped.
-    external_rename::rename_on((servers, catalog), reshard, shard, &mut conn).await?;
+    external_rename::rename_on(servers, catalog, reshard, shard, &mut conn).await?;
     let moved = reshard.spec.tables.iter();
     let ids = moved.filter_map(|t| Some(catalog.tables.get(&t.name)?.id));
     for id in ids {

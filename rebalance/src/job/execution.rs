@@ -35,9 +35,9 @@ pub(crate) async fn run(cx: JobContext) -> Result<(), ReshardError> {
                 }
             }
             JobAction::Recover => {
-                let machine = CutoverMachine::recover(cx.job(), &reshard);
+                let (machine, task) = CutoverMachine::recover(cx.job(), &reshard);
                 let mut tables = AbandonedAttempt(&cx.servers, plan()?);
-                run_attempt(&cx, machine, Duration::ZERO, &mut tables).await?;
+                run_attempt(&cx, machine, task, Duration::ZERO, &mut tables).await?;
             }
             JobAction::CleanUp => {
                 cx.report.publish_stage("dropping unused tables").await;
@@ -87,12 +87,13 @@ async fn work(
         .current()
         .filter(|(_, reshard)| !reshard.phase.is_buffering())
     {
-        external_rename::rename_on_all((&cx.servers, &catalog), &reshard).await?;
+        external_rename::rename_on_all(&cx.servers, &catalog, &reshard).await?;
     }
     let is_rollback = plan.serving == Layout::New;
     let is_rebuild = plan.tables.iter().any(|t| t.conversion.is_some());
     let Some(mut work) = Workflow::begin(cx, plan, permit).await? else {
-        wait_without_rollback(cx, "a server has lost changes or was replaced", true).await;
+        let cause = ReshardError::new("a server has lost changes or was replaced");
+        wait_without_rollback(cx, &cause).await;
         return Ok(());
     };
     let done = work.until_next_phase().await;
@@ -100,9 +101,7 @@ async fn work(
         Err(e) if e.is_binlog_lost() => work.discard_progress().await?,
         Err(e) if e.is_permanent && is_rollback => {
             drop(work);
-            // After the cutover the job can no longer be cancelled.
-            let why = e.text.trim_end_matches(": cancel the job");
-            wait_without_rollback(cx, why, e.data_error.is_none()).await;
+            wait_without_rollback(cx, e).await;
             return Ok(());
         }
         Err(e) if e.is_permanent && is_rebuild => {
@@ -117,7 +116,10 @@ async fn work(
 
 /// Waits for the job to end. The old tables may hold the only copy of the rows, so only an operator or the
 /// end of the rollback window drops them.
-async fn wait_without_rollback(cx: &JobContext, why: &str, may_lack_rows: bool) {
+async fn wait_without_rollback(cx: &JobContext, cause: &ReshardError) {
+    // After the cutover the job can no longer be cancelled.
+    let why = cause.text.trim_end_matches(": cancel the job");
+    let may_lack_rows = cause.data_error.is_none();
     let check = if may_lack_rows {
         "check that the rows are complete, then "
     } else {

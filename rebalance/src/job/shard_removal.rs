@@ -81,14 +81,8 @@ async fn attempt(
         all,
         transactions_wait: attempts.transactions_wait(pause),
     };
-    match run_attempt(
-        cx,
-        CutoverMachine::begin(cx.job(), reshard),
-        pause,
-        &mut shards,
-    )
-    .await?
-    {
+    let (machine, task) = CutoverMachine::begin(cx.job(), reshard);
+    match run_attempt(cx, machine, task, pause, &mut shards).await? {
         AttemptOutcome::Committed(waited) => {
             tracing::info!(job = cx.job().0, ?waited, "removed a shard");
             cx.report.record_cutover(waited);
@@ -119,15 +113,21 @@ impl BufferedTables for ShardRemoval<'_> {
         };
         let cx = self.cx;
         let asked = &self.job.spec;
-        let with = (&cx.servers, &cx.peers);
         let catalog = cx.meta.watch().borrow().clone();
         let tables: Vec<_> = asked.tables.iter().map(|t| t.name.clone()).collect();
-        wait_for_epoch(with, tables.clone(), epoch, until).await?;
+        wait_for_epoch(&cx.servers, &cx.peers, tables.clone(), epoch, until).await?;
         let ended_by = until.min(Instant::now() + self.transactions_wait);
-        wait_for_claims(with, epoch, until, ended_by).await?;
+        wait_for_claims(&cx.servers, &cx.peers, epoch, until, ended_by).await?;
         for shard in &mut self.all {
-            let limits = (until, self.transactions_wait);
-            shard.end(&cx.servers, &catalog, &tables, limits).await?;
+            shard
+                .end(
+                    &cx.servers,
+                    &catalog,
+                    &tables,
+                    until,
+                    self.transactions_wait,
+                )
+                .await?;
         }
         if catalog
             .named_lock_shard()
@@ -135,7 +135,14 @@ impl BufferedTables for ShardRemoval<'_> {
         {
             // A named lock requested from this shard in the meantime would be unknown to the shard that holds
             // them next.
-            wait_for_epoch(with, named_locks().collect(), epoch, until).await?;
+            wait_for_epoch(
+                &cx.servers,
+                &cx.peers,
+                named_locks().collect(),
+                epoch,
+                until,
+            )
+            .await?;
             for shard in &mut self.all {
                 shard.end_sessions().await?;
             }
@@ -164,7 +171,7 @@ async fn check_removable(
     let of_databases = leaves.iter().flat_map(|s| default_databases(catalog, *s));
     let of_databases = of_databases.map(|d| TableName::new(d, "")).collect();
     let until = Instant::now() + STATEMENT_TIMEOUT;
-    wait_for_epoch((&cx.servers, &cx.peers), of_databases, reshard.since, until).await?;
+    wait_for_epoch(&cx.servers, &cx.peers, of_databases, reshard.since, until).await?;
     for shard in leaves {
         if let Some(why) = unresolved_transaction(&cx.servers, catalog, *shard, STUCK).await {
             return Err(ReshardError::new(why));
@@ -222,7 +229,8 @@ impl LeavingShard {
         servers: &Servers,
         catalog: &Catalog,
         tables: &[TableName],
-        (until, transactions_wait): (Instant, Duration),
+        until: Instant,
+        transactions_wait: Duration,
     ) -> Result<(), ReshardError> {
         self.fence.fence_deregistered(servers).await?;
         let is_view = |t: &TableName| catalog.tables.get(t).is_some_and(|t| t.is_view());

@@ -28,7 +28,6 @@ use crate::server::fencing::{Unfenceable, find_unfenceable};
 use crate::server::primaries::Primaries;
 use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
 use crate::verify::{PassProgress, Verifier, VerifyPass};
-use catalog::reshard::ReshardLimits;
 use catalog::{Capability, Reshard, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::clock::now_ms;
@@ -215,7 +214,7 @@ impl<'c> Workflow<'c> {
                 let began = Instant::now();
                 self.compare().await?;
                 compares_at =
-                    Instant::now() + rest_time((0, began.elapsed()), 0, limits.work_percent_max);
+                    Instant::now() + rest_time(0, began.elapsed(), 0, limits.work_percent_max);
             } else if self.pass.is_none() && self.cx.should_cut_over() && attempts.is_due() {
                 self.kill_old_transactions(&reshard).await;
                 if self.attempt(&reshard, &mut attempts).await? {
@@ -223,7 +222,7 @@ impl<'c> Workflow<'c> {
                 }
                 attempts.back_off();
             } else {
-                report.stage(&self.stage(limits, wants_cutover(&reshard)));
+                report.stage(&self.stage(&reshard));
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
@@ -245,9 +244,9 @@ impl<'c> Workflow<'c> {
     }
 
     /// Returns the stage to show to users.
-    fn stage(&self, limits: &ReshardLimits, wants_to_cut_over: bool) -> String {
-        let has_work = self.pass.is_some() || wants_to_cut_over;
-        if let Some(reason) = Throttle::pause_reason(limits).filter(|_| has_work) {
+    fn stage(&self, reshard: &Reshard) -> String {
+        let has_work = self.pass.is_some() || wants_cutover(reshard);
+        if let Some(reason) = Throttle::pause_reason(&reshard.spec.limits).filter(|_| has_work) {
             return reason;
         }
         match (&self.pass, &self.throttle.busy, self.plan.serving) {
@@ -364,8 +363,7 @@ impl<'c> Workflow<'c> {
         let mut verifier = Verifier::new(shared.clone());
         verifier.connect().await?;
         self.mismatches = verifier.recheck(&self.mismatches).await?;
-        let with = (&cx.servers, &cx.peers);
-        let ready = Cutover::open(with, &self.plan, &shared, &self.streams);
+        let ready = Cutover::open(&cx.servers, &cx.peers, &self.plan, &shared, &self.streams);
         let mut cutover = ready.await?;
         cutover.check_servers().await?;
         let pause = Duration::from_millis(reshard.spec.limits.pause_ms_max.into());
@@ -386,8 +384,8 @@ impl<'c> Workflow<'c> {
             mismatches: &self.mismatches,
             transactions_wait: attempts.transactions_wait(pause),
         };
-        let machine = CutoverMachine::begin(cx.job(), &self.began);
-        let ended = run_attempt(cx, machine, pause, &mut tables).await?;
+        let (machine, task) = CutoverMachine::begin(cx.job(), &self.began);
+        let ended = run_attempt(cx, machine, task, pause, &mut tables).await?;
         drop(tables);
         match ended {
             AttemptOutcome::Committed(waited) => {
@@ -396,7 +394,8 @@ impl<'c> Workflow<'c> {
                 self.tasks.shutdown().await;
                 if let Some((catalog, reshard)) = cx.current() {
                     external_rename::rename_with_retries(
-                        (&cx.servers, &catalog),
+                        &cx.servers,
+                        &catalog,
                         &reshard,
                         &cx.report,
                     )

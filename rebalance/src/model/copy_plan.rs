@@ -62,8 +62,8 @@ impl CopyPlan {
         }
         register_cascades(catalog, &mut tables)?;
         check_foreign_keys(catalog, &tables)?;
-        let all = (&reshard.spec.tables[..], &tables[..]);
-        let staying = staying_children(catalog, all, serving == Layout::New);
+        let is_rollback = serving == Layout::New;
+        let staying = staying_children(catalog, &reshard.spec.tables, &tables, is_rollback);
         Ok(CopyPlan {
             serving,
             method: reshard.spec.method,

@@ -22,7 +22,8 @@ pub(crate) struct StayingChild {
 /// Lists the tables whose foreign keys change on shards where they are not renamed.
 pub(crate) fn staying_children(
     catalog: &Catalog,
-    (moves, moving): (&[TableMove], &[MovingTable]),
+    moves: &[TableMove],
+    moving: &[MovingTable],
     is_rollback: bool,
 ) -> Vec<StayingChild> {
     let mut out = Vec::new();

@@ -162,7 +162,7 @@ mod tests {
         out
     }
 
-    fn moved(a: &Function, b: &Function) -> usize {
+    fn moved(before: &Function, after: &Function) -> usize {
         let owners = |f: &Function| -> Vec<u32> {
             let Function::Hash(parts) = f else {
                 return Vec::new();
@@ -173,10 +173,10 @@ mod tests {
                 .for_each(|p| out.resize(p.upper_slot.into(), p.shard.0));
             out
         };
-        owners(a)
+        owners(before)
             .iter()
-            .zip(owners(b))
-            .filter(|(a, b)| **a != *b)
+            .zip(owners(after))
+            .filter(|(before, after)| **before != *after)
             .count()
     }
 

@@ -50,21 +50,30 @@ pub struct RebuildRequest<'a> {
     pub postpones_cutover: bool,
 }
 
-/// Plans the job. The error says why the table cannot be rebuilt online.
-pub fn plan_rebuild(catalog: &Catalog, request: RebuildRequest<'_>) -> Result<NewReshard, String> {
+/// Why a table cannot be rebuilt online.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct RebuildRefusal(String);
+
+/// Plans the job.
+pub fn plan_rebuild(
+    catalog: &Catalog,
+    request: RebuildRequest<'_>,
+) -> Result<NewReshard, RebuildRefusal> {
     let table = request.table;
     let after = request.altered.definition.clone();
     let names = request.columns.iter().map(|(old, new)| (old, new));
     let change = DefinitionChange::new(&table.definition, &after, names);
-    check_columns(&change)?;
-    check_dependents(catalog, &request, &change)?;
-    let (placement, moves_rows) = new_placement(table, &change)?;
-    check_session(&request, &change, moves_rows)?;
+    check_columns(&change).map_err(RebuildRefusal)?;
+    check_dependents(catalog, &request, &change).map_err(RebuildRefusal)?;
+    let (placement, moves_rows) = new_placement(table, &change).map_err(RebuildRefusal)?;
+    check_session(&request, &change, moves_rows).map_err(|why| RebuildRefusal(why.into()))?;
     let altered = Table {
         placement,
         ..request.altered.clone()
     };
-    let needs_index_check = needs_index_check(catalog, &request, &altered, &change)?;
+    let needs_index_check =
+        needs_index_check(catalog, &request, &altered, &change).map_err(RebuildRefusal)?;
     let modes = CONVERSION_MODES
         .into_iter()
         .filter(|m| request.sql_mode.contains(m));

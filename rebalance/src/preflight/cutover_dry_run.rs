@@ -94,7 +94,7 @@ async fn in_use_on(
 ) -> Result<Option<String>, ReshardError> {
     let mut conn = servers.connect(shard).await?;
     wait_briefly(&mut conn).await?;
-    match lock_tables((servers, plan), shard, &mut conn).await {
+    match lock_tables(servers, plan, shard, &mut conn).await {
         Ok(()) => {
             conn.run("UNLOCK TABLES").await?;
             Ok(None)

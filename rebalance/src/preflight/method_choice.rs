@@ -125,8 +125,9 @@ async fn choose(
                 return Ok(Choice::TableSwap(why));
             }
             if table.sources.contains(shard) {
-                let rows = (&*quoted(&table.name), &*table.verified_rows("TRUE"));
-                let size = measure(&mut conn, catalog, table, rows, rows_max + 1).await?;
+                let name = quoted(&table.name);
+                let rows = table.verified_rows("TRUE");
+                let size = measure(&mut conn, catalog, table, &name, &rows, rows_max + 1).await?;
                 total += size;
                 sizes.push((servers.name(*shard), size));
             }

@@ -65,7 +65,7 @@ pub(crate) async fn check_binlog_filters(
 ) -> Result<Option<String>, ReshardError> {
     let (only, ignored) = conn.binlog_filters().await?;
     let databases = tables.iter().map(|t| t.database.as_str());
-    let option = conflicting_filter((&only, &ignored), databases);
+    let option = conflicting_filter(&only, &ignored, databases);
     Ok(option.map(|option| {
         let shard = &conn.shard;
         format!("{shard} runs with {option}: changes are read from the binary log, so restart it without \
@@ -74,7 +74,8 @@ pub(crate) async fn check_binlog_filters(
 }
 
 fn conflicting_filter<'d>(
-    (only, ignored): (&str, &str),
+    only: &str,
+    ignored: &str,
     databases: impl Iterator<Item = &'d str>,
 ) -> Option<String> {
     // Two filtered databases are shown like one name with a comma, in which case the server logs neither.
@@ -115,7 +116,7 @@ mod tests {
 
     #[test]
     fn only_filters_of_other_databases_are_harmless() {
-        for (filters, wanted) in [
+        for ((only, ignored), wanted) in [
             (("", ""), None),
             (("", "mysql,shops"), None),
             (("", "mysql,Shop"), Some("--binlog-ignore-db=shop")),
@@ -125,8 +126,8 @@ mod tests {
             ),
             (("shop,bank", ""), Some("--binlog-do-db=shop,bank")),
         ] {
-            let found = conflicting_filter(filters, ["shop"].into_iter());
-            assert_eq!(found.as_deref(), wanted, "{filters:?}");
+            let found = conflicting_filter(only, ignored, ["shop"].into_iter());
+            assert_eq!(found.as_deref(), wanted, "{only:?}, {ignored:?}");
         }
     }
 }

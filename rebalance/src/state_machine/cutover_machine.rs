@@ -133,7 +133,7 @@ impl CutoverMachine {
     pub fn recover(id: JobId, job: &Reshard) -> (CutoverMachine, Task) {
         let why = ReshardError::new("a cutover attempt was interrupted");
         let mut machine = Self::of(id, job, State::Buffering);
-        let task = machine.abort(why, true);
+        let task = machine.abort(why);
         (machine, task)
     }
 
@@ -161,7 +161,6 @@ impl CutoverMachine {
             return interrupted(ReshardError::new("another proxy has taken over the job"));
         };
         let has_committed = job.phase.is_cut_over() != self.is_rollback;
-        let at = (&**job, catalog.epoch);
         match (self.state.clone(), reply) {
             (State::Committing { .. } | State::Resolving, _) if has_committed => {
                 Task::End(CutoverVerdict::Committed)
@@ -169,24 +168,20 @@ impl CutoverMachine {
             (State::Buffering, Done) => self.run(Stage::Drain(catalog.epoch)),
             (State::Running(stage), Done) => match self.stage_after(stage) {
                 Some(next) => self.run(next),
-                None => self.commit(at, now_ms, 0),
+                None => self.commit(job, catalog.epoch, now_ms, 0),
             },
-            (State::Running(stage), Failed(why)) if self.precedes_changes(stage) => {
-                self.abort(why, false)
-            }
-            (State::Running(_) | State::Committing { .. }, Failed(why)) => self.abort(why, true),
+            (State::Running(_) | State::Committing { .. }, Failed(why)) => self.abort(why),
             (State::Committing { tries }, Stale) if tries < TRIES_MAX => {
-                self.commit(at, now_ms, tries)
+                self.commit(job, catalog.epoch, now_ms, tries)
             }
             (State::Committing { .. }, _) | (State::Resolving, Unknown(_)) => self.resolve(),
-            (State::Resolving, Done) => self.abort(
-                ReshardError::new("the metadata service did not commit the cutover"),
-                true,
-            ),
-            (State::Aborting(why), Done) => self.release(at, why, 0),
+            (State::Resolving, Done) => self.abort(ReshardError::new(
+                "the metadata service did not commit the cutover",
+            )),
+            (State::Aborting(why), Done) => self.release(job, catalog.epoch, why, 0),
             (State::Releasing { why, .. }, Done) => Task::End(CutoverVerdict::Aborted(why)),
             (State::Releasing { why, tries }, Stale) if tries < TRIES_MAX => {
-                self.release(at, why, tries)
+                self.release(job, catalog.epoch, why, tries)
             }
             (_, Failed(why) | Unknown(why)) => interrupted(why),
             (_, Stale) => interrupted(ReshardError::new("too many concurrent catalog changes")),
@@ -229,7 +224,7 @@ impl CutoverMachine {
         Task::Run(stage)
     }
 
-    fn commit(&mut self, (job, epoch): (&Reshard, u64), at_ms: u64, tries: u32) -> Task {
+    fn commit(&mut self, job: &Reshard, epoch: u64, at_ms: u64, tries: u32) -> Task {
         debug_assert!(
             match self.state {
                 State::Running(stage) => self.stage_after(stage).is_none(),
@@ -240,10 +235,9 @@ impl CutoverMachine {
         );
         // The commit is bound to the epoch, so no cutover follows an acknowledged pause.
         if job.spec.limits.paused {
-            return self.abort(
-                ReshardError::new("the job was paused before the cutover was committed"),
-                true,
-            );
+            return self.abort(ReshardError::new(
+                "the job was paused before the cutover was committed",
+            ));
         }
         self.state = State::Committing { tries: tries + 1 };
         let step = ReshardStep::Cutover { at_ms };
@@ -265,12 +259,9 @@ impl CutoverMachine {
         Task::Propose { step, epoch }
     }
 
-    fn abort(&mut self, why: ReshardError, has_changed_tables: bool) -> Task {
-        debug_assert!(
-            has_changed_tables
-                || matches!(self.state, State::Running(stage) if self.precedes_changes(stage)),
-            "tables that may have changed are reverted"
-        );
+    fn abort(&mut self, why: ReshardError) -> Task {
+        let has_changed_tables =
+            !matches!(self.state, State::Running(stage) if self.precedes_changes(stage));
         self.state = State::Aborting(why);
         let needs_revert = has_changed_tables && self.has_shadow_tables;
         if needs_revert && self.method == ReshardMethod::RowMove {
@@ -279,7 +270,7 @@ impl CutoverMachine {
         Task::Abort { needs_revert }
     }
 
-    fn release(&mut self, (job, epoch): (&Reshard, u64), why: ReshardError, tries: u32) -> Task {
+    fn release(&mut self, job: &Reshard, epoch: u64, why: ReshardError, tries: u32) -> Task {
         debug_assert!(
             matches!(self.state, State::Aborting(_) | State::Releasing { .. }),
             "statements stay buffered until the attempt is reverted"

@@ -22,19 +22,26 @@ pub struct ExistingNames {
     pub shadow: bool,
 }
 
-/// Returns the (from, to) pairs of one `RENAME TABLE`; empty if nothing was renamed. In the cutover the shard
-/// `gives` up a serving table, `gets` a new one, or both.
+/// A shard's part in the cutover of one table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CutoverRole {
+    /// The shard gives up a serving table.
+    pub gives: bool,
+    /// The shard gets a new serving table.
+    pub gets: bool,
+}
+
+/// Returns the (from, to) pairs of one `RENAME TABLE`; empty if nothing was renamed.
 pub fn revert_renames(
     there: ExistingNames,
-    gives: bool,
-    gets: bool,
+    role: CutoverRole,
 ) -> &'static [(CutoverName, CutoverName)] {
     use CutoverName::{Away, Own, Shadow};
-    match gives {
+    match role.gives {
         true if there.away && there.own => &[(Own, Shadow), (Away, Own)],
         true if there.away => &[(Away, Own)],
         // The shard had no serving table, so the table with that name is the shadow table.
-        false if gets && there.own && !there.shadow => &[(Own, Shadow)],
+        false if role.gets && there.own && !there.shadow => &[(Own, Shadow)],
         _ => &[],
     }
 }

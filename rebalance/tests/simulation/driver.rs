@@ -9,7 +9,8 @@ use crate::world::{Late, Proxy, World};
 use catalog::ReshardStep;
 use meta_client::MetaError;
 use rebalance::state_machine::{
-    CutoverMachine, CutoverName, JobAction, Reply, Stage, Task, revert_renames, wants_cutover,
+    CutoverMachine, CutoverName, CutoverRole, JobAction, Reply, Stage, Task, revert_renames,
+    wants_cutover,
 };
 
 pub(crate) struct Attempt {
@@ -203,9 +204,11 @@ impl World {
             }
             attempt.conns[shard] = self.connect(shard);
         } else {
-            let [gives, gets] =
-                [serves_new, !serves_new].map(|is_new| self.shards.is_in(shard, is_new));
-            let pairs = revert_renames(self.shards.names(shard, serves_new), gives, gets);
+            let role = CutoverRole {
+                gives: self.shards.is_in(shard, serves_new),
+                gets: self.shards.is_in(shard, !serves_new),
+            };
+            let pairs = revert_renames(self.shards.names(shard, serves_new), role);
             if !self.rename(shard, attempt, pairs) {
                 return Some(reply(false));
             }

@@ -12,25 +12,50 @@ fn is_enabled(name: &str) -> bool {
 }
 
 /// A driver's name, and the program and arguments that run its scenario.
-pub type Driver = (&'static str, &'static str, &'static [&'static str]);
+pub struct ClientDriver {
+    pub name: &'static str,
+    program: &'static str,
+    args: &'static [&'static str],
+}
 
 /// All drivers except `mysql_async`, which the other tests use.
-pub const DRIVERS: [Driver; 4] = [PYTHON, NODE, GO, JAVA];
-const PYTHON: Driver = ("python", "python3", &["scenario.py"]);
+pub const DRIVERS: [ClientDriver; 4] = [PYTHON, NODE, GO, JAVA];
+const PYTHON: ClientDriver = ClientDriver {
+    name: "python",
+    program: "python3",
+    args: &["scenario.py"],
+};
 /// ORMs, which generate their own SQL. Their tables declare the sharding rule in a COMMENT.
-const ORMS: Driver = ("python", "python3", &["orms.py"]);
-const NODE: Driver = ("node", "node", &["scenario.js"]);
-const GO: Driver = ("go", "go", &["-C", "go", "run", "."]);
-const JAVA: Driver = ("java", "java", &["-cp", "build/*:build", "Scenario"]);
+const ORMS: ClientDriver = ClientDriver {
+    name: "python",
+    program: "python3",
+    args: &["orms.py"],
+};
+const NODE: ClientDriver = ClientDriver {
+    name: "node",
+    program: "node",
+    args: &["scenario.js"],
+};
+const GO: ClientDriver = ClientDriver {
+    name: "go",
+    program: "go",
+    args: &["-C", "go", "run", "."],
+};
+const JAVA: ClientDriver = ClientDriver {
+    name: "java",
+    program: "java",
+    args: &["-cp", "build/*:build", "Scenario"],
+};
 
 /// Runs a driver's scenario as the given user.
-pub fn run((name, program, args): Driver, port: u16, user: &str, password: &str) {
+pub fn run(driver: ClientDriver, port: u16, user: &str, password: &str) {
+    let name = driver.name;
     if !is_enabled(name) {
         eprintln!("{name} is skipped: it is not in SHARDWRIGHT_CLIENTS");
         return;
     }
-    let out = Command::new(program)
-        .args(args)
+    let out = Command::new(driver.program)
+        .args(driver.args)
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients"))
         .env("PORT", port.to_string())
         .envs([("DBUSER", user), ("PASSWORD", password)])

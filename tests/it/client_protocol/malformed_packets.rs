@@ -102,7 +102,7 @@ impl Raw {
 
     /// Like `log_in_with`, but also returns the server's response, which may be an error.
     pub fn try_log_in(port: u16, capabilities: u64, collation: u16) -> (Raw, Vec<u8>) {
-        Raw::log_in_as(port, capabilities, collation, ("root", ""))
+        Raw::log_in_as(port, capabilities, collation, "root", "")
     }
 
     /// Like `try_log_in`, but with the given user and password.
@@ -110,7 +110,8 @@ impl Raw {
         port: u16,
         capabilities: u64,
         collation: u16,
-        (user, password): (&str, &str),
+        user: &str,
+        password: &str,
     ) -> (Raw, Vec<u8>) {
         let mut r = Raw::connect(port);
         let greeting = Greeting::decode(&r.read().unwrap()).unwrap();

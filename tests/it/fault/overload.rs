@@ -165,7 +165,7 @@ async fn exhausted_pool_fails_fast_after_a_wait_has_timed_out() {
 }
 
 pub(super) fn log_in(port: u16, capabilities: u64) -> Raw {
-    let (r, response) = Raw::log_in_as(port, capabilities, 45, ("app", PASSWORD));
+    let (r, response) = Raw::log_in_as(port, capabilities, 45, "app", PASSWORD);
     assert_eq!(response[0], 0, "{response:?}");
     r
 }

@@ -27,11 +27,7 @@ const DROPPED_ROUTINE: [&str; 3] = [
 ];
 
 /// Repeats statements, in which `#` is a new number, until `stop`. Returns the slowest round.
-async fn client(
-    port: u16,
-    sql: String,
-    (rounds, stop): (Arc<AtomicU64>, Arc<AtomicBool>),
-) -> Duration {
+async fn client(port: u16, sql: String, rounds: Arc<AtomicU64>, stop: Arc<AtomicBool>) -> Duration {
     let mut c = connect(port).await;
     let mut slowest = Duration::ZERO;
     run(&mut c, &["USE bank"]).await;
@@ -62,10 +58,8 @@ async fn clients_see_no_error_and_a_long_transaction_stops_it() {
     .await;
     run(&mut c, &DROPPED_ROUTINE).await;
     let [a, b] = keys(&mut c).await;
-    let state = (
-        Arc::new(AtomicU64::new(1)),
-        Arc::new(AtomicBool::new(false)),
-    );
+    let rounds = Arc::new(AtomicU64::new(1));
+    let stop = Arc::new(AtomicBool::new(false));
     let clients = [
         format!("INSERT INTO moves VALUES ({a}, #)"),
         format!("SELECT * FROM moves WHERE k = {a} AND tx = #"),
@@ -76,11 +70,11 @@ async fn clients_see_no_error_and_a_long_transaction_stops_it() {
             "BEGIN; INSERT INTO moves VALUES ({b}, #); INSERT INTO moves VALUES ({a}, #); COMMIT"
         ),
     ]
-    .map(|sql| tokio::spawn(client(cluster.port, sql, state.clone())));
+    .map(|sql| tokio::spawn(client(cluster.port, sql, rounds.clone(), stop.clone())));
     for expected in ["s1-2", "s1-1", "s1-2"] {
-        let enough = state.0.load(Ordering::Relaxed) + 50;
+        let enough = rounds.load(Ordering::Relaxed) + 50;
         eventually("the clients work", async || {
-            state.0.load(Ordering::Relaxed) > enough
+            rounds.load(Ordering::Relaxed) > enough
         })
         .await;
         ctl_ok(&cluster, &["shard", "switchover", "s1", "--yes"]);
@@ -88,7 +82,7 @@ async fn clients_see_no_error_and_a_long_transaction_stops_it() {
         // This updates the routine's definer, which must not stop the former primary's replication.
         run(&mut c, &["CREATE USER passing", "DROP USER passing"]).await;
     }
-    state.1.store(true, Ordering::Relaxed);
+    stop.store(true, Ordering::Relaxed);
     for client in clients {
         println!("slowest round: {:.1?}", client.await.unwrap());
     }

@@ -95,15 +95,28 @@ pub async fn sites() -> [Site; 2] {
 }
 
 /// Opens two sessions each on the proxy and on the plain server.
-async fn both() -> [(Conn, Conn); 2] {
+/// A session that takes locks, and one that finds out which.
+struct SessionPair {
+    locker: Conn,
+    observer: Conn,
+}
+
+impl SessionPair {
+    async fn at(site: &Site) -> Self {
+        let (locker, observer) = site.pair().await;
+        Self { locker, observer }
+    }
+}
+
+async fn both() -> [SessionPair; 2] {
     let [ours, theirs] = sites().await;
-    [ours.pair().await, theirs.pair().await]
+    [SessionPair::at(&ours).await, SessionPair::at(&theirs).await]
 }
 
 /// Sessions that determine which rows and gaps a statement locks.
 pub struct Probe {
     pub site: Site,
-    pair: (Conn, Conn),
+    pair: SessionPair,
     inserters: Vec<Conn>,
 }
 
@@ -125,7 +138,7 @@ impl Probe {
             .await;
             inserters.push(c);
         }
-        let pair = site.pair().await;
+        let pair = SessionPair::at(site).await;
         let site = site.clone();
         Probe {
             site,
@@ -156,7 +169,7 @@ impl Probe {
             self.inserters.push(c);
             waiting.extend(ids);
         }
-        run(&mut self.pair.0, &["ROLLBACK"]).await;
+        run(&mut self.pair.locker, &["ROLLBACK"]).await;
         [rows, locked, waiting]
     }
 }
@@ -179,7 +192,8 @@ async fn blocked_inserts(mut c: Conn, ids: Vec<u32>) -> (Conn, Vec<u32>) {
 }
 
 /// Runs a statement in a transaction that stays open. Returns its result and the rows that it locked.
-async fn begin((c, other): &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
+async fn begin(pair: &mut SessionPair, level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
+    let c = &mut pair.locker;
     let level = format!("SET TRANSACTION ISOLATION LEVEL {level}");
     run(c, &[&level, "BEGIN"]).await;
     let rows = match sql.matches('?').count() {
@@ -188,13 +202,13 @@ async fn begin((c, other): &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u3
         _ => c.exec(sql, (500, 3)).await,
     };
     let rows = rows.unwrap_or_else(|e| panic!("{sql}: {e}"));
-    (rows, locked(other).await)
+    (rows, locked(&mut pair.observer).await)
 }
 
 /// Like `begin`, but rolls the transaction back.
-async fn effect(pair: &mut (Conn, Conn), level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
+async fn effect(pair: &mut SessionPair, level: &str, sql: &str) -> (Vec<u32>, [Vec<u32>; 2]) {
     let effect = begin(pair, level, sql).await;
-    run(&mut pair.0, &["ROLLBACK"]).await;
+    run(&mut pair.locker, &["ROLLBACK"]).await;
     effect
 }
 
@@ -285,7 +299,8 @@ async fn limit_locks_the_first_rows_of_all_shards() {
         more.retain(|id| !needed.contains(id));
         assert_eq!(more.len(), 1, "{sql}: {more:?}");
     }
-    let (c, other) = &mut ours;
+    let c = &mut ours.locker;
+    let other = &mut ours.observer;
     run(
         c,
         &["BEGIN", "SELECT id FROM t ORDER BY id LIMIT 2 FOR UPDATE"],
@@ -378,7 +393,7 @@ async fn each_clause_locks_the_tables_of_its_own_select() {
         );
     }
     let twice = "SELECT id FROM t WHERE v = (SELECT MAX(v) FROM t) FOR UPDATE";
-    assert_eq!(error_of(&mut ours.0, twice).await.0, 1235);
+    assert_eq!(error_of(&mut ours.locker, twice).await.0, 1235);
 }
 
 #[tokio::test]

@@ -103,7 +103,8 @@ async fn execute_matches_a_single_mysql_server_or_is_refused() {
 /// Runs `sql` over the binary protocol and returns the ids that `read` then finds, or the error code.
 async fn binary_protocol_ids(
     c: &mut Conn,
-    (sql, read): (&str, &str),
+    sql: &str,
+    read: &str,
     value: &Value,
 ) -> Result<Vec<u32>, u16> {
     let statement = c.prep(sql).await.unwrap();
@@ -139,23 +140,22 @@ async fn check_prepared_set_and_create_table(c: &mut Conn, plain: &mut Conn) {
         create_table(plain, kind, own).await;
         let mut statements = Vec::from_iter(sets.iter().map(|set| (&set[..], "SELECT @n")));
         statements.extend((kind == "YEAR").then_some((create, "SELECT id FROM made ORDER BY id")));
-        for statement in statements {
+        for (sql, read) in statements {
             let mut succeeded = 0;
             for value in &values {
-                let ours = binary_protocol_ids(c, statement, value).await;
-                let theirs = binary_protocol_ids(plain, statement, value).await;
+                let ours = binary_protocol_ids(c, sql, read, value).await;
+                let theirs = binary_protocol_ids(plain, sql, read, value).await;
                 succeeded += usize::from(ours.is_ok());
                 if ours != theirs && !matches!(ours, Err(REFUSED | INVALID_DATE)) {
-                    let sql = statement.0;
                     differences.push(format!("{kind}, {sql}, {value:?}: {ours:?} {theirs:?}"));
                 }
-                if statement.0 == create {
+                if sql == create {
                     run(c, &["DROP TABLE IF EXISTS made"]).await;
                     run(plain, &["DROP TABLE IF EXISTS made"]).await;
                 }
             }
-            let is_refused = kind == "JSON" || kind == "TIME(1)" && statement.0.contains(" IN (");
-            assert!(succeeded > 0 || is_refused, "{kind}, {statement:?}");
+            let is_refused = kind == "JSON" || kind == "TIME(1)" && sql.contains(" IN (");
+            assert!(succeeded > 0 || is_refused, "{kind}, {sql}");
         }
     }
     assert!(differences.is_empty(), "{differences:#?}");

@@ -133,9 +133,8 @@ async fn results_match_a_single_mysql_server() {
     assert_none(&violations);
     let mut tally = random::Tally::default();
     for seed in random::seeds_or(by_tier(0..0, 6..9)) {
-        tally +=
-            random::compare_placed("on_pg_random", seed, (ours().await, theirs().await), on_one)
-                .await;
+        tally += random::compare_placed("on_pg_random", seed, ours().await, theirs().await, on_one)
+            .await;
     }
     tally.check_refusals(10);
     let location = dir.join("backups").display().to_string();

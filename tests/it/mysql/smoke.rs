@@ -60,6 +60,5 @@ async fn commits_reads_and_writes_match_a_single_server() {
     }
     let theirs = connect(servers[2].port).await;
     let count = crate::harness::tier::by_tier(150, 2_000);
-    crate::query::global_keys::random::compare((7, count), "random_keys", ours().await, theirs)
-        .await;
+    crate::query::global_keys::random::compare(7, count, "random_keys", ours().await, theirs).await;
 }

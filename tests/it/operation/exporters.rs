@@ -290,8 +290,7 @@ async fn statements_join_the_trace_of_the_application() {
     // A connection attribute attaches all statements of the connection to a trace.
     let capabilities =
         CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION | CLIENT_CONNECT_ATTRS;
-    let who = ("native", PASSWORD);
-    let (mut raw, response) = Raw::log_in_as(proxy.port, capabilities, 45, who);
+    let (mut raw, response) = Raw::log_in_as(proxy.port, capabilities, 45, "native", PASSWORD);
     assert_eq!(response[0], 0, "{response:?}");
     raw.send(0, b"\x03SELECT 'of a connection'");
     let payload = bodies.recv_timeout(DEADLINE).unwrap().to_string();

@@ -175,7 +175,7 @@ async fn drain_by_name_waits_for_open_transactions() {
     };
     let mut idle = connect_as(proxy.port, "native", PASSWORD).await;
     let capabilities = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
-    let (mut open, _) = Raw::log_in_as(proxy.port, capabilities, 45, ("native", PASSWORD));
+    let (mut open, _) = Raw::log_in_as(proxy.port, capabilities, 45, "native", PASSWORD);
     open.send(0, b"\x03BEGIN");
     assert_eq!(open.read().unwrap()[0], 0);
     eventually("the proxy is registered", async || {

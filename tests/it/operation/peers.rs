@@ -49,7 +49,7 @@ impl MultiProxy {
 
     /// Like `add`. If `manages` is true, the proxy manages its own accounts on the shards.
     pub fn add_with(&self, name: &str, settings: &str, manages: bool) -> ProxyProcess {
-        self.add_via_port(name, settings, (self.node_port(), manages))
+        self.add_via_port(name, settings, self.node_port(), manages)
     }
 
     /// Returns the port of the metadata node.
@@ -63,7 +63,8 @@ impl MultiProxy {
         &self,
         name: &str,
         settings: &str,
-        (node, manages): (u16, bool),
+        node: u16,
+        manages: bool,
     ) -> ProxyProcess {
         let dir = self.dir.join(name);
         std::fs::create_dir_all(&dir).unwrap();

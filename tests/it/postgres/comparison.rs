@@ -109,7 +109,7 @@ async fn random_statements_agree() {
     for seed in random::seeds_or(by_tier(6..7, 6..12)) {
         let ours = connect(shared().port).await;
         let theirs = connect(plain().shard_port).await;
-        tally += random::compare_placed("on_pg_random", seed, (ours, theirs), placed).await;
+        tally += random::compare_placed("on_pg_random", seed, ours, theirs, placed).await;
     }
     tally.check_refusals(5);
 }

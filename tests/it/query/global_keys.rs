@@ -80,7 +80,7 @@ async fn random_writes_agree_with_a_single_server_in_both_modes() {
             let theirs = connect(plain().shard_port).await;
             let database = format!("global_{mode}_{seed}");
             let seed = seed + u64::from(mode == "xa") * 100;
-            random::compare((seed, by_tier(300, 2_000)), &database, ours, theirs).await;
+            random::compare(seed, by_tier(300, 2_000), &database, ours, theirs).await;
             check_emails(&mut shards, &database, &random::TABLES).await;
         }
     }

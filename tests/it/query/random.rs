@@ -157,7 +157,8 @@ impl DiffTest {
     async fn start(
         name: &str,
         seed: u64,
-        (ours, theirs): (Conn, Conn),
+        ours: Conn,
+        theirs: Conn,
         place: fn(&str) -> String,
     ) -> DiffTest {
         let mut test = DiffTest {
@@ -397,7 +398,7 @@ fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
 
 /// Runs the random statements of one seed on a proxy and on a server.
 pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> Tally {
-    compare_placed("random", seed, (ours, theirs), str::to_string).await
+    compare_placed("random", seed, ours, theirs, str::to_string).await
 }
 
 /// Like [`compare`], in a database whose name starts with `name`, and with the tables where `place` puts
@@ -405,10 +406,11 @@ pub async fn compare(seed: u64, ours: Conn, theirs: Conn) -> Tally {
 pub async fn compare_placed(
     name: &str,
     seed: u64,
-    conns: (Conn, Conn),
+    ours: Conn,
+    theirs: Conn,
     place: fn(&str) -> String,
 ) -> Tally {
-    let mut test = DiffTest::start(name, seed, conns, place).await;
+    let mut test = DiffTest::start(name, seed, ours, theirs, place).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for n in 0..statements() {
         let sql = if n < 3 * TABLES.len() {
@@ -464,7 +466,7 @@ async fn filled(name: &str, seed: u64) -> (DiffTest, Grammar) {
 }
 
 async fn filled_on(name: &str, seed: u64, ours: Conn, theirs: Conn) -> (DiffTest, Grammar) {
-    let mut test = DiffTest::start(name, seed, (ours, theirs), str::to_string).await;
+    let mut test = DiffTest::start(name, seed, ours, theirs, str::to_string).await;
     let mut grammar = Grammar::new(Rng(seed), SETTINGS[seed as usize % SETTINGS.len()]);
     for table in TABLES.iter().cycle().take(3 * TABLES.len()) {
         test.run(&grammar.initial_rows(table), false).await;

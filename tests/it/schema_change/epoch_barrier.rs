@@ -235,7 +235,7 @@ async fn ddl_waits_for_an_insert_that_is_leasing_ids() {
     c.query_drop(create).await.unwrap();
     let (leases, mut updates) = watch::channel(Leases::None);
     let relay_port = relay_to_node(many.node_port(), leases.clone()).await;
-    let second = many.add_via_port("second", "", (relay_port, false));
+    let second = many.add_via_port("second", "", relay_port, false);
     let mut writer = connect_as(second.port, "app", "pw").await;
     let id = writer.id();
     let insert = "INSERT INTO d.n VALUES (NULL), (NULL), (NULL), (NULL)";

@@ -32,7 +32,9 @@ async fn interrupt(
     bed: &Testbed,
     c: &mut Conn,
     sql: &str,
-    (text, after, action): (&'static str, u32, FaultAction),
+    text: &'static str,
+    after: u32,
+    action: FaultAction,
 ) {
     bed.faults.arm([FaultRule {
         text,
@@ -57,14 +59,14 @@ async fn values(c: &mut Conn, sql: &str) -> Vec<i32> {
 async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
     let (mut bed, mut c) = setup("resumed-columns").await;
     let add = "ALTER TABLE a ADD z INT DEFAULT 7";
-    interrupt(&bed, &mut c, add, (add, 0, FaultAction::LoseResponse)).await;
+    interrupt(&bed, &mut c, add, add, 0, FaultAction::LoseResponse).await;
     run(&mut c, &[add]).await;
     assert_eq!(values(&mut c, "SELECT z FROM a").await, [7, 7]);
     let exchange = "ALTER TABLE a RENAME COLUMN x TO y, RENAME COLUMN y TO x";
     let mut x = 1;
     for after in [0, 1] {
         for action in [FaultAction::LoseResponse, FaultAction::LoseRequest] {
-            interrupt(&bed, &mut c, exchange, (exchange, after, action)).await;
+            interrupt(&bed, &mut c, exchange, exchange, after, action).await;
             run(&mut c, &[exchange]).await;
             x = 1 - x;
             let found = values(&mut c, "SELECT x FROM a").await;
@@ -76,7 +78,7 @@ async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
         "ALTER TABLE a RENAME COLUMN z TO w",
         "ALTER TABLE a ADD INDEX (y)",
     ] {
-        interrupt(&bed, &mut c, sql, (sql, 0, FaultAction::LoseResponse)).await;
+        interrupt(&bed, &mut c, sql, sql, 0, FaultAction::LoseResponse).await;
         run(&mut c, &[sql]).await;
     }
     let indexes = "SELECT COUNT(*) FROM information_schema.STATISTICS WHERE TABLE_NAME = 'a'";
@@ -85,7 +87,7 @@ async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
     }
     // A "duplicate column" error does not prove that the statement was ever applied.
     let never = "ALTER TABLE a ADD n INT, ADD w INT";
-    interrupt(&bed, &mut c, never, (never, 0, FaultAction::LoseRequest)).await;
+    interrupt(&bed, &mut c, never, never, 0, FaultAction::LoseRequest).await;
     assert_eq!(error_of(&mut c, never).await.0, 1060);
     assert_eq!(job(&mut c).await, None);
     bed.cluster.stop();
@@ -99,7 +101,9 @@ async fn table_name_swap_is_not_applied_twice() {
         &bed,
         &mut c,
         exchange,
-        (exchange, 1, FaultAction::LoseResponse),
+        exchange,
+        1,
+        FaultAction::LoseResponse,
     )
     .await;
     let (_, text) = error_of(&mut c, exchange).await;
@@ -114,9 +118,9 @@ async fn table_name_swap_is_not_applied_twice() {
 
     // A retry that fails before it sends any DDL does not abandon the job.
     let rename = "RENAME TABLE a TO c";
-    interrupt(&bed, &mut c, rename, (rename, 1, FaultAction::LoseRequest)).await;
-    let check = ("information_schema.VIEWS", 0, FaultAction::LoseRequest);
-    interrupt(&bed, &mut c, rename, check).await;
+    interrupt(&bed, &mut c, rename, rename, 1, FaultAction::LoseRequest).await;
+    let check = "information_schema.VIEWS";
+    interrupt(&bed, &mut c, rename, check, 0, FaultAction::LoseRequest).await;
     run(&mut c, &[rename]).await;
     assert_eq!(values(&mut c, "SELECT x FROM c").await, [2, 2]);
     bed.cluster.stop();
@@ -128,12 +132,8 @@ async fn retry_includes_a_shard_where_the_change_was_reverted() {
     let conflicting = "CREATE TRIGGER bank.g BEFORE DELETE ON bank.b FOR EACH ROW DO 1";
     run(&mut bed.direct[1], &[conflicting]).await;
     let create = "CREATE TRIGGER g BEFORE UPDATE ON a FOR EACH ROW SET NEW.y = 9";
-    let undo = (
-        "DROP TRIGGER IF EXISTS `bank`.`g`",
-        0,
-        FaultAction::LoseResponse,
-    );
-    interrupt(&bed, &mut c, create, undo).await;
+    let undo = "DROP TRIGGER IF EXISTS `bank`.`g`";
+    interrupt(&bed, &mut c, create, undo, 0, FaultAction::LoseResponse).await;
     run(&mut bed.direct[1], &["DROP TRIGGER bank.g"]).await;
     run(&mut c, &[create, "UPDATE a SET x = 5"]).await;
     assert_eq!(values(&mut c, "SELECT y FROM a").await, [9, 9]);

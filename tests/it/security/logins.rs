@@ -199,7 +199,11 @@ fn drivers_log_in_with_passwords() {
     let shards: Vec<Server> = servers_of(&servers, 2);
     let server = ProxyProcess::start("drivers-proxy", &shards, &users());
     for driver in crate::client_protocol::clients::DRIVERS {
-        let user = if driver.0 == "java" { "both" } else { "sha2" };
+        let user = if driver.name == "java" {
+            "both"
+        } else {
+            "sha2"
+        };
         crate::client_protocol::clients::run(driver, server.port, user, PASSWORD);
     }
 }

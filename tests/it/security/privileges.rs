@@ -203,7 +203,7 @@ async fn revoke_applies_to_prepared_statements_and_open_cursors() {
     let values: Vec<i32> = c.query("EXECUTE p").await.unwrap();
     assert_eq!(values.len(), 3);
     let capabilities = CLIENT_PROTOCOL_41 | CLIENT_PLUGIN_AUTH | CLIENT_SECURE_CONNECTION;
-    let (mut raw, response) = Raw::log_in_as(ctl.port, capabilities, 45, ("former", "p"));
+    let (mut raw, response) = Raw::log_in_as(ctl.port, capabilities, 45, "former", "p");
     assert_eq!(response[0], 0);
     raw.send(0, b"\x16SELECT v FROM r_mine.s");
     assert_eq!(raw.read().unwrap()[0], 0);

@@ -45,13 +45,14 @@ impl CrossEngineTables {
             }
             let from = catalog.shards_defining(&table.placement);
             let to = external.or_else(|| catalog.default_shard(Some(&table.name.database)));
-            let route = from
+            let (from, to) = from
                 .first()
                 .copied()
                 .zip(to)
                 .ok_or("the cluster has no shards")?;
-            let servers = (cluster.meta.clone(), cluster.shards.clone());
-            let translated = translate(servers, table, route, &collations).await;
+            let meta = cluster.meta.clone();
+            let shards = cluster.shards.clone();
+            let translated = translate(meta, shards, table, from, to, &collations).await;
             match translated.map_err(|e| e.to_string())? {
                 Ok(translation) => {
                     out.catalog.insert_table(Table {

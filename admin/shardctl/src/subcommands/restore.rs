@@ -4,7 +4,10 @@ use crate::cli::Format;
 use crate::output::{confirm, json, table};
 use crate::transfer::{ByteBar, destination, size};
 use crate::{CliError, CliResult};
-use backup::restore::{ClusterRestore, RestoreReport, RestoreServers, RestoredShard, parse_time};
+use backup::restore::{
+    ClusterRestore, MetadataRecoveryOptions, RestoreReport, RestoreServers, RestoredShard,
+    parse_time,
+};
 use backup::timeline::PointChoice;
 use backup::{Repository, TransferProgress};
 use clap::Args;
@@ -113,9 +116,11 @@ pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
     if args.metadata_only {
         let question = format!("Users, privileges and settings go back to {point}.");
         confirm(&question, args.yes || args.dry_run)?;
-        restore
-            .recover_metadata(&login, (args.dry_run, args.force))
-            .await?;
+        let options = MetadataRecoveryOptions {
+            dry_run: args.dry_run,
+            force: args.force,
+        };
+        restore.recover_metadata(&login, options).await?;
     } else if !args.dry_run || !args.shard.is_empty() {
         let addresses = args.shard.iter().cloned().collect();
         let servers = RestoreServers {
@@ -124,9 +129,13 @@ pub(crate) async fn run(format: Format, args: &RestoreArgs) -> CliResult {
             addresses,
         };
         let progress = TransferProgress::new(0);
-        report = ByteBar::new(format)
-            .follow(&progress, restore.run(&servers, args.dry_run, &progress))
-            .await?;
+        report = if args.dry_run {
+            restore.dry_run(&servers).await?
+        } else {
+            ByteBar::new(format)
+                .follow(&progress, restore.run(&servers, &progress))
+                .await?
+        };
     }
     if format == Format::Json {
         return json(&report);

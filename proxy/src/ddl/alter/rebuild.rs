@@ -100,7 +100,7 @@ impl DdlExecutor<'_> {
         };
         let job = match plan_rebuild(&catalog, planned) {
             Ok(job) => job,
-            refused => return Ok(refused),
+            Err(refusal) => return Ok(Err(refusal.to_string())),
         };
         let shared = &self.worker.shared;
         let report = run_preflight(shared.meta.clone(), shared.directory.clone(), &job);

@@ -43,8 +43,7 @@ impl CopyStream {
         let (Some(source), false) = (streams.keys().next(), mismatches.is_empty()) else {
             return Ok(());
         };
-        let roles = (Role::RepairRead, Role::RepairWrite);
-        let mut stream = Self::new(*source, shared.clone(), roles);
+        let mut stream = Self::new(*source, shared.clone(), Role::RepairRead, Role::RepairWrite);
         let mut guards = Vec::new();
         stream.verb = verb;
         for other in streams.values() {
@@ -80,8 +79,7 @@ impl CopyStream {
         }
         let rows = &table.copied_rows(rows);
         for source in sources {
-            self.copy_from(table, *source, (rows, Read::Locking))
-                .await?;
+            self.copy_from(table, *source, rows, Read::Locking).await?;
         }
         Ok(())
     }
@@ -92,10 +90,11 @@ impl CopyStream {
         &mut self,
         table: &MovingTable,
         source: ShardId,
-        rows: (&str, Read),
+        condition: &str,
+        read: Read,
     ) -> Result<u64, ReshardError> {
         for _ in 0..TRIES {
-            match self.try_copy(table, source, rows).await {
+            match self.try_copy(table, source, condition, read).await {
                 Ok(Some(count)) => return Ok(count),
                 Ok(None) => {
                     let conn = self.readers.on(source).await?;
@@ -129,7 +128,8 @@ impl CopyStream {
         &mut self,
         table: &MovingTable,
         source: ShardId,
-        (condition, read): (&str, Read),
+        condition: &str,
+        read: Read,
     ) -> Result<Option<u64>, ReshardError> {
         let shared = &self.shared;
         let serving = &self.shared.serving(table);
@@ -159,8 +159,16 @@ impl CopyStream {
         };
         let sql = format!("SELECT {} FROM {from}", table.selected);
         let rows = RowStream::select(conn, &sql).await?;
-        let to = (table, &shared.placer, &shared.needs_verification);
-        let copied = batch_writer::copy(&mut self.writers, to, (conn, rows), self.verb).await;
+        let copied = batch_writer::copy(
+            &mut self.writers,
+            table,
+            &shared.placer,
+            &shared.needs_verification,
+            conn,
+            rows,
+            self.verb,
+        )
+        .await;
         copied.map_err(|e| match table.conversion {
             Some(_) => e.for_unfit_row(&table.name, &table.shadow, "a row"),
             None => e,

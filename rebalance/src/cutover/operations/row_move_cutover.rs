@@ -178,14 +178,7 @@ async fn prepare_on(
             conn.run(&format!("DELETE FROM {away}")).await?;
         } else if table.targets.contains(&shard) {
             insert_fence::drop_from(conn, &table.name).await?;
-            size += measure(
-                conn,
-                catalog,
-                table,
-                (&table.shadow_sql(), "TRUE"),
-                u64::MAX,
-            )
-            .await?;
+            size += measure(conn, catalog, table, &table.shadow_sql(), "TRUE", u64::MAX).await?;
         }
     }
     Ok(size)

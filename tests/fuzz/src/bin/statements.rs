@@ -73,7 +73,8 @@ fuzz_target!(|data: &[u8]| {
     let values = vec![sql::parameters::ParameterValue::Text(b"'\\".to_vec()); lexed.tokens.len()];
     let _ = sql::parameters::substitute(text, &lexed.tokens, mode, flavor, &values);
     CATALOG.with(|catalog| {
-        let (database, flavor) = (Some("corpus"), Flavor::default());
+        let database = Some("corpus");
+        let flavor = Flavor::default();
         let ctx = PlanContext {
             in_virtual_database: false,
             catalog,
@@ -84,7 +85,8 @@ fuzz_target!(|data: &[u8]| {
         let planned = PlannedStatement::of(ctx, text, &lexed);
         let text_keys = Default::default();
         let strings = router::bind::args::StringEncoding::Utf8mb4;
-        let (tokens, context) = (&lexed.tokens, Default::default());
+        let tokens = &lexed.tokens;
+        let context = Default::default();
         let args = Args {
             text,
             tokens,

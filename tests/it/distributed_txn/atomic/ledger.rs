@@ -18,7 +18,13 @@ const RETRY_DELAY: Duration = Duration::from_millis(10);
 const IN_DOUBT: u16 = 1180;
 
 /// A client's host, port, user and password.
-pub type LoginInfo = (&'static str, u16, &'static str, &'static str);
+#[derive(Clone, Copy)]
+pub struct LoginInfo {
+    pub host: &'static str,
+    pub port: u16,
+    pub user: &'static str,
+    pub password: &'static str,
+}
 
 /// The tables of one transaction mode, and the outcomes reported to clients.
 #[derive(Clone)]
@@ -62,13 +68,13 @@ impl Ledger {
         (ledger, statements)
     }
 
-    pub async fn log_in(&self, (host, port, user, password): LoginInfo) -> Conn {
+    pub async fn log_in(&self, login: LoginInfo) -> Conn {
         let mode = format!("SET shardwright_transaction_mode = {}", self.mode);
         let opts = OptsBuilder::default()
-            .ip_or_hostname(host)
-            .tcp_port(port)
-            .user(Some(user))
-            .pass(Some(password))
+            .ip_or_hostname(login.host)
+            .tcp_port(login.port)
+            .user(Some(login.user))
+            .pass(Some(login.password))
             .prefer_socket(false)
             .init(vec!["USE bank".to_string(), mode]);
         // The proxy's shards may still be restarting.

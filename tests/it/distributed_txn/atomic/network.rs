@@ -101,7 +101,12 @@ impl Scenario {
             let role = "GRANT shardwright_commit TO root@'%' WITH ADMIN OPTION";
             run(shard, &["CREATE USER root@'%'", grant, role]).await;
         }
-        let local = ("127.0.0.1", bed.cluster.port, "root", "");
+        let local = LoginInfo {
+            host: "127.0.0.1",
+            port: bed.cluster.port,
+            user: "root",
+            password: "",
+        };
         let mut ledgers = Vec::new();
         for mode in MODES {
             let ledger = Ledger::new(&bed, mode).await;
@@ -116,7 +121,15 @@ impl Scenario {
         let links = Links::new(&bed.ports);
         let remote = bed.proxy_at(&links.netns(), REMOTE_SETTINGS);
         Scenario {
-            logins: [(REMOTE, remote.port, "app", "pw"), local],
+            logins: [
+                LoginInfo {
+                    host: REMOTE,
+                    port: remote.port,
+                    user: "app",
+                    password: "pw",
+                },
+                local,
+            ],
             remote: Some(remote),
             bed,
             links,

@@ -6,7 +6,7 @@
 
 mod fault_points;
 
-use super::ledger::{Ledger, TIMEOUT, wait_for_purge};
+use super::ledger::{Ledger, LoginInfo, TIMEOUT, wait_for_purge};
 use super::testbed::{Testbed, in_doubt_branches};
 use super::{FaultAction, FaultRule, wait_for};
 use crate::harness::configured::ProxyProcess;
@@ -103,7 +103,12 @@ impl Rig {
     }
 
     async fn log_in(&self) -> Conn {
-        let login = ("127.0.0.1", self.proxy.port, "app", "pw");
+        let login = LoginInfo {
+            host: "127.0.0.1",
+            port: self.proxy.port,
+            user: "app",
+            password: "pw",
+        };
         self.ledger.log_in(login).await
     }
 

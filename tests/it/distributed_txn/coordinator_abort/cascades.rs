@@ -118,7 +118,8 @@ async fn ancestors_of_in_doubt_row_cannot_be_deleted() {
         // The foreign key of `claims` itself does not cascade.
         ("DELETE FROM claims", "DELETE FROM customers WHERE id = 3"),
     ];
-    assert_blocked_in(shop().await, &cases).await;
+    let (conns, _alone) = shop().await;
+    assert_blocked_in(conns, &cases).await;
 }
 
 #[tokio::test]
@@ -139,7 +140,8 @@ async fn keys_that_cascade_to_in_doubt_row_cannot_change() {
         ("DELETE FROM streets", "UPDATE lands SET id = 7"),
         ("UPDATE streets SET n = 1", "DELETE FROM lands"),
     ];
-    assert_blocked_in(fixture_with(&tables, &rows).await, &cases).await;
+    let (conns, _alone) = fixture_with(&tables, &rows).await;
+    assert_blocked_in(conns, &cases).await;
 }
 
 /// The second chain has the maximum cascade depth that a server allows.
@@ -167,7 +169,8 @@ async fn ancestors_in_self_referencing_table_cannot_be_deleted() {
         ("UPDATE posts SET v = 1 WHERE id = 24", &second),
         ("DELETE FROM likes", &second),
     ];
-    assert_blocked_in(fixture_with(&tables, &rows).await, &cases).await;
+    let (conns, _alone) = fixture_with(&tables, &rows).await;
+    assert_blocked_in(conns, &cases).await;
 }
 
 #[tokio::test]

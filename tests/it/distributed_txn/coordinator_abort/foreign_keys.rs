@@ -56,15 +56,14 @@ async fn fixture() -> FkFixture {
 }
 
 async fn assert_blocked(cases: &[(&str, &str)]) {
-    assert_blocked_in(fixture().await, cases).await;
+    let (conns, _alone) = fixture().await;
+    assert_blocked_in(conns, cases).await;
 }
 
 /// For each `(change, write)`, asserts that `write` is blocked while `change` is in doubt, and that `change`
 /// is then undone completely.
-pub(super) async fn assert_blocked_in(
-    ([mut a, mut b, mut second], _alone): FkFixture,
-    cases: &[(&str, &str)],
-) {
+pub(super) async fn assert_blocked_in(conns: [Conn; 3], cases: &[(&str, &str)]) {
+    let [mut a, mut b, mut second] = conns;
     let before = contents(&mut second).await;
     for (change, write) in cases {
         // Create the lock tables now: an older snapshot could not use them.

@@ -117,11 +117,11 @@ impl Writers {
         let done = Arc::<AtomicU32>::default();
         let mut tasks = Vec::new();
         for n in 1..=2 {
-            let shared = (stop.clone(), done.clone());
             tasks.push(tokio::spawn(write(
                 connect(port).await,
                 n * WRITTEN_FROM,
-                shared,
+                stop.clone(),
+                done.clone(),
             )));
         }
         Writers { stop, done, tasks }
@@ -150,11 +150,7 @@ impl Writers {
     }
 }
 
-async fn write(
-    mut c: Conn,
-    first: u32,
-    (stop, done): (Arc<AtomicBool>, Arc<AtomicU32>),
-) -> Accounts {
+async fn write(mut c: Conn, first: u32, stop: Arc<AtomicBool>, done: Arc<AtomicU32>) -> Accounts {
     let mut own = Accounts::new();
     let mut step = 0;
     while !stop.load(Ordering::Relaxed) {

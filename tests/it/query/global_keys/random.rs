@@ -200,12 +200,7 @@ fn essence(seen: &Seen) -> Result<(&[Vec<Value>], u64), u16> {
 }
 
 /// Runs `count` statements on both servers, and compares the results and the tables.
-pub async fn compare(
-    (seed, count): (u64, usize),
-    database: &str,
-    mut ours: Conn,
-    mut theirs: Conn,
-) {
+pub async fn compare(seed: u64, count: usize, database: &str, mut ours: Conn, mut theirs: Conn) {
     for c in [&mut ours, &mut theirs] {
         let create = format!("CREATE DATABASE {database} COLLATE utf8mb4_general_ci");
         run(c, &[&create, &format!("USE {database}")]).await;

@@ -169,7 +169,8 @@ impl Grammar {
             0 => format!("UPDATE {name} SET v = 1 WHERE {}{order}", self.on_key(from)),
             1 => format!("DELETE FROM {name} WHERE {}{order}", self.on_key(from)),
             2 => format!("UPDATE {name} t, {second} u SET t.v = 3 WHERE {}", {
-                let (a, b) = (self.on_key(aliased), self.on_key(other));
+                let a = self.on_key(aliased);
+                let b = self.on_key(other);
                 format!("{a} AND {b}")
             }),
             3 => format!(
