@@ -82,8 +82,7 @@ impl ManagementConn {
     /// Returns the first column of a query, without trailing spaces: account names are CHAR columns, which
     /// PAD_CHAR_TO_FULL_LENGTH pads.
     async fn column(&mut self, sql: &str) -> Result<Vec<String>, ShardError> {
-        let response = self.conn.run(sql).await?;
-        let rows = response.text_rows().map_err(|e| self.conn.broken(e))?;
+        let rows = self.conn.rows_of(sql).await?;
         Ok(rows
             .into_iter()
             .filter_map(|r| Some(r.first()?.trim_end_matches(' ').to_string()))

@@ -166,8 +166,7 @@ impl ServerConn {
         server_id: u32,
         from: &ResumePoint,
     ) -> Result<BinlogStream, ShardError> {
-        let checksum = self.run("SELECT @@global.binlog_checksum").await?;
-        let rows = checksum.text_rows().map_err(|e| self.broken(e))?;
+        let rows = self.rows_of("SELECT @@global.binlog_checksum").await?;
         let checksummed = rows
             .first()
             .and_then(|r| r.first())

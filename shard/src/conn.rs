@@ -169,10 +169,9 @@ impl ServerConn {
         let port = login.port;
         let version = conn.version.clone();
         if conn.tracks_all_variables && tracked_variables::list_of(host, port, &version).is_none() {
-            let list = conn
-                .run_internal("SELECT @@session_track_system_variables")
+            let rows = conn
+                .internal_rows("SELECT @@session_track_system_variables")
                 .await?;
-            let rows = list.text_rows().map_err(|e| conn.broken(e))?;
             if let Some(list) = rows.first().and_then(|r| r.first()) {
                 tracked_variables::put(host, port, &version, list);
             }

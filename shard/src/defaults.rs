@@ -99,12 +99,11 @@ impl ServerDefaults {
         let last =
             format!("/*!80002 , @@GLOBAL.{ACTIVATE_ROLES} */ /*!80030 , @@GLOBAL.{SHOW_GIPK} */");
         let first = "VERSION(), @@system_time_zone = 'UTC'";
-        let response = conn
-            .run(&format!(
+        let rows = conn
+            .rows_of(&format!(
                 "SELECT {first}, {ZONE}{extra}{list} {last} LIMIT 1"
             ))
             .await?;
-        let rows = response.text_rows().map_err(|e| conn.broken(e))?;
         let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
         let version = row.next().unwrap_or_default();
         let system_is_utc = row.next().is_some_and(|is| is == "1");

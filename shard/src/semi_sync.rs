@@ -303,8 +303,7 @@ async fn is_enabled(conn: &mut ServerConn) -> Result<bool, ShardError> {
 /// Reads the semi-sync STATUS or VARIABLES, by their names in MySQL 8.4 in lower case.
 async fn show(conn: &mut ServerConn, what: &str) -> Result<HashMap<String, String>, ShardError> {
     let sql = format!("SHOW GLOBAL {what} LIKE 'rpl_semi_sync%'");
-    let rows = conn.run_internal(&sql).await?.text_rows();
-    let rows = rows.map_err(|e| conn.broken(e))?;
+    let rows = conn.internal_rows(&sql).await?;
     let entry = |row: Vec<String>| {
         let [name, value] = <[String; 2]>::try_from(row).ok()?;
         Some((name.to_lowercase().replace("master", "source"), value))

@@ -43,8 +43,7 @@ pub fn is_candidate(table: &Table) -> bool {
 
 /// Lists the tables of a MariaDB server that are system-versioned or may have a period.
 pub async fn temporal_candidates(conn: &mut ServerConn) -> Result<BTreeSet<TableName>, ShardError> {
-    let result = conn.run(TEMPORAL_CANDIDATES).await?;
-    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn.rows_of(TEMPORAL_CANDIDATES).await?;
     let name = |row: Vec<String>| {
         let [database, table] = <[String; 2]>::try_from(row).ok()?;
         Some(TableName::new(database, table))

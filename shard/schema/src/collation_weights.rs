@@ -38,8 +38,9 @@ pub async fn canonical(
     else {
         return Ok(unknown());
     };
-    let response = conn.run(&weights_query(charset, collation, texts)).await?;
-    let rows = response.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn
+        .rows_of(&weights_query(charset, collation, texts))
+        .await?;
     let mut columns = rows
         .first()
         .into_iter()

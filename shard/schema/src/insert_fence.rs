@@ -42,8 +42,7 @@ pub async fn drop_from(conn: &mut ServerConn, table: &TableName) -> Result<(), S
         quote_string(&table.database),
         quote_string(&table.table)
     );
-    let response = conn.run(&sql).await?;
-    for name in response.text_rows().map_err(|e| conn.broken(e))?.concat() {
+    for name in conn.rows_of(&sql).await?.concat() {
         let name = quote_qualified(&table.database, &name);
         conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
     }

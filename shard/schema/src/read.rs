@@ -41,7 +41,14 @@ struct Scope<'a> {
     table: Option<&'a str>,
 }
 
-impl Scope<'_> {
+impl<'a> Scope<'a> {
+    fn of(name: &'a TableName) -> Self {
+        Self {
+            database: &name.database,
+            table: Some(&name.table),
+        }
+    }
+
     /// Builds a WHERE condition, given the columns that hold the database and table names.
     fn filter(&self, database: &str, table: &str) -> String {
         let db = quote_string(self.database);
@@ -57,10 +64,7 @@ pub async fn table(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Option<TableInfo>, ShardError> {
-    let scope = Scope {
-        database: &name.database,
-        table: Some(&name.table),
-    };
+    let scope = Scope::of(name);
     let mut found = tables(conn, &scope).await?;
     let exact = found.remove(&name.table);
     // The server may store names in lower case.
@@ -72,10 +76,7 @@ pub async fn columns_of(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Vec<Column>, ShardError> {
-    let scope = Scope {
-        database: &name.database,
-        table: Some(&name.table),
-    };
+    let scope = Scope::of(name);
     let mut found = columns(conn, &scope).await?;
     let exact = found.remove(&name.table);
     let info = exact.or_else(|| found.into_values().next());
@@ -115,8 +116,7 @@ pub async fn referencing_foreign_keys(
          WHERE UNIQUE_CONSTRAINT_SCHEMA = {db} AND REFERENCED_TABLE_NAME = {table} \
          AND (CONSTRAINT_SCHEMA <> {db} OR TABLE_NAME <> {table})"
     );
-    let rows = rows(conn, &sql).await?;
-    Ok(rows.iter().map(|r| r.text(0)).collect())
+    Ok(conn.rows_of(&sql).await?.concat())
 }
 
 /// A foreign key between two tables.

@@ -58,11 +58,6 @@ async fn connect(login: &Login) -> Result<ServerConn, ShardError> {
     ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await
 }
 
-async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
-    let response = conn.run(sql).await?;
-    response.text_rows().map_err(|e| conn.broken(e))
-}
-
 /// Acquires the cluster-wide lock for changing the routines of the catalog. The returned connection holds it.
 pub async fn lock(shards: &ShardDirectory, catalog: &Catalog) -> Result<ServerConn, ShardError> {
     let shard = catalog.named_lock_shard().unwrap_or(ShardId(0));
@@ -346,7 +341,7 @@ pub async fn show_create(
     id: &RoutineId,
 ) -> Result<Option<RoutineDefinition>, ShardError> {
     let sql = format!("SHOW CREATE {} {}", id.kind.keyword(), id.name.quoted());
-    let row = match rows(conn, &sql).await {
+    let row = match conn.rows_of(&sql).await {
         Err(ShardError::Server { err, .. }) if err.code == ER_SP_DOES_NOT_EXIST => return Ok(None),
         rows => rows?.into_iter().next().unwrap_or_default(),
     };

@@ -185,12 +185,11 @@ impl ManagementConn {
             "Db, Table_name, 'TABLE', Table_priv FROM mysql.tables_priv",
             "Db, Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv",
         ] {
-            let rows = self
+            for row in self
                 .conn
-                .run(&format!("SELECT {columns} {own}"))
+                .rows_of(&format!("SELECT {columns} {own}"))
                 .await?
-                .text_rows();
-            for row in rows.map_err(|e| self.conn.broken(e))? {
+            {
                 let [database, name, kind, names] =
                     [0, 1, 2, 3].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));
                 let routine = |kind| GrantLevel::Routine(RoutineId::new(kind, database, name));

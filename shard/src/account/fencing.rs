@@ -126,8 +126,7 @@ pub async fn kill_other_sessions(conn: &mut ServerConn) -> Result<bool, ShardErr
 /// Kills the connections that match the PROCESSLIST condition `which`, and returns whether they ended.
 async fn kill_matching(conn: &mut ServerConn, which: &str) -> Result<bool, ShardError> {
     let list = format!("SELECT ID FROM information_schema.PROCESSLIST WHERE {which}");
-    let found = conn.run(&list).await?;
-    let found = found.text_rows().map_err(|e| conn.broken(e))?;
+    let found = conn.rows_of(&list).await?;
     let threads: Vec<String> = found.into_iter().flatten().collect();
     for thread in threads.iter().filter_map(|id| id.parse().ok()) {
         conn.kill_connection(thread).await?;

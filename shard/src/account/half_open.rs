@@ -57,8 +57,7 @@ impl ProcessRow {
 }
 
 async fn list(conn: &mut ServerConn) -> Result<Vec<ProcessRow>, ShardError> {
-    let rows = conn.run_internal("SHOW PROCESSLIST").await?.text_rows();
-    let rows = rows.map_err(|e| conn.broken(e))?;
+    let rows = conn.internal_rows("SHOW PROCESSLIST").await?;
     Ok(rows
         .iter()
         .filter_map(|row| ProcessRow::read(row))

@@ -40,8 +40,7 @@ impl ManagementConn {
 
     /// Selects rows of a routine's type, database and name, and optionally one more column.
     async fn by_routine(&mut self, select: &str) -> Result<Vec<(RoutineId, String)>, ShardError> {
-        let response = self.conn.run(&format!("SELECT {select}")).await?;
-        let rows = response.text_rows().map_err(|e| self.conn.broken(e))?;
+        let rows = self.conn.rows_of(&format!("SELECT {select}")).await?;
         let entries = rows.iter().map(|row| {
             let [kind, database, name, more] =
                 [0, 1, 2, 3].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));

@@ -59,8 +59,7 @@ impl ServerConn {
     }
 
     async fn own_cell(&mut self, sql: &str) -> Result<Option<String>, ShardError> {
-        let rows = self.run_internal(sql).await?.text_rows();
-        let rows = rows.map_err(|e| self.broken(e))?;
+        let rows = self.internal_rows(sql).await?;
         Ok(rows.into_iter().flatten().next())
     }
 

@@ -23,8 +23,8 @@ impl ServerConn {
         let sql = "SELECT d.Used, d.Available FROM information_schema.DISKS d \
                    WHERE @@datadir LIKE CONCAT(TRIM(TRAILING '/' FROM d.Path), '/%') \
                    ORDER BY LENGTH(d.Path) DESC LIMIT 1";
-        let rows = match self.run(sql).await {
-            Ok(response) => response.text_rows().map_err(|e| self.broken(e))?,
+        let rows = match self.rows_of(sql).await {
+            Ok(rows) => rows,
             Err(ShardError::Server { .. }) => return Ok(None),
             Err(e) => return Err(e),
         };

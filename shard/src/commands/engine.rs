@@ -3,7 +3,6 @@
 use crate::conn::{Effect, Section, ServerConn, ServerResponse};
 use crate::error::ShardError;
 use catalog::Capability;
-use wire::framer::Expect;
 use wire::packet::put_packet;
 
 /// The command byte of an [`EngineCommand`]. No client's command is forwarded with it.
@@ -160,8 +159,7 @@ impl ServerConn {
         }
         put_packet(&mut packet, &mut 0, &payload);
         self.queue_raw(&packet);
-        let response = self.read_response(Expect::Result).await?;
-        self.check_response(response)
+        self.read_result().await
     }
 
     /// Like [`Self::ask_engine`], for a response with one column.
@@ -204,8 +202,11 @@ impl ServerConn {
         &mut self,
         statement: &str,
     ) -> Result<TranslationOutcome, ShardError> {
-        let rows = self.run(&format!("EXPLAIN {statement}")).await?.text_rows();
-        let mut row = rows.map_err(|e| self.broken(e))?.pop().unwrap_or_default();
+        let mut row = self
+            .rows_of(&format!("EXPLAIN {statement}"))
+            .await?
+            .pop()
+            .unwrap_or_default();
         let text = row.pop().unwrap_or_default();
         Ok(if row.get(1).is_some_and(|kind| kind == "TRANSLATED") {
             TranslationOutcome::Translated(text)

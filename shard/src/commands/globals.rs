@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 impl ServerConn {
     /// Returns a global variable as the server prints it. `name` must be a valid variable name.
     pub async fn global(&mut self, name: &str) -> Result<Option<String>, ShardError> {
-        let response = self.run(&format!("SELECT @@global.{name}")).await?;
-        let rows = response.text_rows().map_err(|e| self.broken(e))?;
+        let rows = self.rows_of(&format!("SELECT @@global.{name}")).await?;
         Ok(rows.into_iter().flatten().next())
     }
 

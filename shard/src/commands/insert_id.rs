@@ -16,10 +16,9 @@ impl ServerConn {
     pub async fn counters_after_routine(
         &mut self,
     ) -> Result<(Option<u64>, Option<u64>), ShardError> {
-        let response = self
-            .run_internal("SELECT FOUND_ROWS(), LAST_INSERT_ID() LIMIT 1")
+        let rows = self
+            .internal_rows("SELECT FOUND_ROWS(), LAST_INSERT_ID() LIMIT 1")
             .await?;
-        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         let numbers = rows.into_iter().next().unwrap_or_default();
         let number = |i: usize| numbers.get(i).and_then(|n| n.parse().ok());
         Ok((number(0), number(1)))

@@ -102,8 +102,7 @@ impl ServerConn {
              WHERE trx_mysql_thread_id = {} AND {number} = {number} OR trx_state = 'LOCK WAIT'",
             self.thread_id
         );
-        let response = self.run_internal(&sql).await?;
-        let seen = response.text_rows().map_err(|e| self.broken(e))?;
+        let seen = self.internal_rows(&sql).await?;
         if !seen.iter().flatten().any(|query| *query == sql) {
             return Ok(None);
         }
@@ -126,10 +125,8 @@ impl ServerConn {
     }
 
     async fn bounded_rows(&mut self, query: &str) -> Result<Vec<Vec<String>>, ShardError> {
-        let response = self
-            .run_internal(&format!("{query} LIMIT {PAIRS_MAX}"))
-            .await?;
-        response.text_rows().map_err(|e| self.broken(e))
+        self.internal_rows(&format!("{query} LIMIT {PAIRS_MAX}"))
+            .await
     }
 }
 

@@ -29,8 +29,10 @@ impl ServerConn {
         let is_held =
             |name: &String| format!("IS_USED_LOCK({}) <=> CONNECTION_ID()", quote_string(name));
         let list = Vec::from_iter(names.iter().map(is_held)).join(", ");
-        let response = self.run_internal(&format!("SELECT {list} LIMIT 1")).await?;
-        let row = response.text_rows().map_err(|e| self.broken(e))?.concat();
+        let row = self
+            .internal_rows(&format!("SELECT {list} LIMIT 1"))
+            .await?
+            .concat();
         let mut held = Vec::new();
         for (column, name) in names.iter().enumerate() {
             if row.get(column).is_none_or(|cell| cell != "0") {

@@ -70,8 +70,7 @@ impl ServerConn {
             "SHOW GLOBAL VARIABLES \
              WHERE Variable_name IN ('rpl_semi_sync_master_timeout', 'rpl_semi_sync_source_timeout')"
         };
-        let rows = self.run_internal(sql).await?.text_rows();
-        let rows = rows.map_err(|e| self.broken(e))?;
+        let rows = self.internal_rows(sql).await?;
         let timeout_ms = rows.first().and_then(|row| row.get(1)?.parse().ok());
         let marker = TermMarker::from_timeout_ms(timeout_ms.unwrap_or(0));
         if marker == TermMarker::Primary(self.term.number()) {

@@ -24,9 +24,9 @@ impl ServerConn {
     /// Returns false if the connection has never run dynamic SQL, and has created no table except the proxy's
     /// gather tables. No server can list a connection's temporary tables.
     pub async fn may_have_foreign_tables(&mut self) -> Result<bool, ShardError> {
-        let rows = match self.run_internal(TABLE_STATEMENTS).await {
+        let rows = match self.internal_rows(TABLE_STATEMENTS).await {
             Err(ShardError::Server { .. }) => return Ok(true),
-            response => response?.text_rows().map_err(|e| self.broken(e))?,
+            rows => rows?,
         };
         // The session's sql_select_limit may have cut the list short.
         let is_complete = rows.iter().flatten().any(|cell| cell == "Com_execute_sql");

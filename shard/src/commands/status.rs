@@ -164,10 +164,9 @@ impl ServerConn {
             Scope::Global => "GLOBAL",
         };
         let like = like.map(|text| format!(" LIKE {text}")).unwrap_or_default();
-        let response = self
-            .run_internal(&format!("SHOW {scope} STATUS{like}"))
+        let rows = self
+            .internal_rows(&format!("SHOW {scope} STATUS{like}"))
             .await?;
-        let rows = response.text_rows().map_err(|e| self.broken(e))?;
         let pair = |row: Vec<String>| {
             let mut cells = row.into_iter();
             Some((cells.next()?, cells.next()?))

@@ -76,8 +76,7 @@ impl ServerConn {
         if !self.has(Capability::UndoLog) {
             return Ok(Vec::new());
         }
-        let rows = self.run(LIST_PROVISIONAL).await?.text_rows();
-        let rows = rows.map_err(|e| self.broken(e))?;
+        let rows = self.rows_of(LIST_PROVISIONAL).await?;
         Ok(rows.into_iter().flatten().collect())
     }
 

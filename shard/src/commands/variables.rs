@@ -45,10 +45,9 @@ impl ServerConn {
         }
         if rows.is_empty() {
             // An explicit LIMIT overrides the session's sql_select_limit.
-            let response = self
-                .run_internal(&format!("{names} LIMIT {}", u64::MAX))
+            rows = self
+                .internal_rows(&format!("{names} LIMIT {}", u64::MAX))
                 .await?;
-            rows = response.text_rows().map_err(|e| self.broken(e))?;
         }
         if rows.is_empty() && !mariadb {
             return Ok(None);

@@ -25,8 +25,7 @@ impl ServerConn {
 
     /// Returns the conditions of the last statement (SHOW WARNINGS).
     pub async fn warnings(&mut self) -> Result<Vec<Condition>, ShardError> {
-        let response = self.run_internal("SHOW WARNINGS").await?;
-        let rows = response.text_rows().map_err(|e| self.broken(e))?;
+        let rows = self.internal_rows("SHOW WARNINGS").await?;
         let conditions = rows.into_iter().map(|r| {
             let mut r = r.into_iter();
             let mut next = || r.next().unwrap_or_default();

@@ -35,8 +35,17 @@ pub struct ServerResponse {
 
 impl ServerConn {
     /// Runs a query with a small result and returns its rows as strings.
-    pub(crate) async fn rows_of(&mut self, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
+    pub async fn rows_of(&mut self, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
         self.run(sql).await?.text_rows().map_err(|e| self.broken(e))
+    }
+
+    /// Like [`Self::rows_of`], with the timeout of [`Self::run_internal`].
+    pub(crate) async fn internal_rows(
+        &mut self,
+        sql: &str,
+    ) -> Result<Vec<Vec<String>>, ShardError> {
+        let response = self.run_internal(sql).await?;
+        response.text_rows().map_err(|e| self.broken(e))
     }
 
     /// Flushes the queue and buffers the whole response. There is no timeout, but the wait fails when the

@@ -93,8 +93,7 @@ async fn committed_among(
             list.join(","),
             batch.len()
         );
-        let rows = coordinator.run(&sql).await?.text_rows();
-        let rows = rows.map_err(|e| coordinator.broken(e))?;
+        let rows = coordinator.rows_of(&sql).await?;
         committed.extend(
             rows.iter()
                 .flatten()

@@ -127,6 +127,5 @@ async fn position(conn: &mut ServerConn) -> Result<String, ShardError> {
     } else {
         "SELECT @@global.gtid_executed LIMIT 1"
     };
-    let rows = conn.run(sql).await?.text_rows();
-    Ok(rows.map_err(|e| conn.broken(e))?.concat().concat())
+    Ok(conn.rows_of(sql).await?.concat().concat())
 }

@@ -1,7 +1,6 @@
 //! Reads, creates and drops triggers on a shard. Queries name their table, or the server would open all.
 
 use super::name;
-use super::queries::texts;
 use super::triggers::UndoTrigger;
 use catalog::TableName;
 use errors::number::{ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST};
@@ -33,7 +32,7 @@ impl ExistingTrigger {
                 quote_string(&table.database),
                 quote_string(&table.table)
             );
-            for row in texts(conn, &sql).await? {
+            for row in conn.rows_of(&sql).await? {
                 let [name, when, label] = <[String; 3]>::try_from(row).unwrap_or_default();
                 let on = table.clone();
                 found.push(ExistingTrigger {

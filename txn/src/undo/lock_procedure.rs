@@ -9,7 +9,6 @@ use super::bulk_insert::MAY_BULK;
 use super::lock_bypass::{LockBypass, LockKind};
 use super::lock_records::{COMMITTED, UNDONE, signal_name};
 use super::name::{self, DEFINER, GID, LOCK_TABLE, NEW_PARENT, SCHEMA};
-use super::queries::texts;
 use errors::number::{ER_DUP_ENTRY, ER_TOO_LONG_IDENT, ER_UNKNOWN_SYSTEM_VARIABLE};
 use errors::{ClientError, TransactionError};
 use shard::{ServerConn, ShardError};
@@ -74,7 +73,7 @@ async fn missing_procedure(
     let version = name::version(&body);
     let sql =
         format!("SELECT comment FROM mysql.proc WHERE db = '{SCHEMA}' AND name = '{PROCEDURE}'");
-    let is_current = texts(conn, &sql).await?.concat().contains(&version);
+    let is_current = conn.rows_of(&sql).await?.concat().contains(&version);
     Ok((!is_current).then(|| {
         format!(
             "CREATE OR REPLACE DEFINER={DEFINER} PROCEDURE {SCHEMA}.{PROCEDURE} (operation INT, input BLOB) \

@@ -3,7 +3,7 @@
 
 use super::lock_bypass::LockKind;
 use super::name::{LOCK_TABLE, NEW_PARENT, PROVISIONAL};
-use super::queries::{delete_if_exists, texts, values_if_exists};
+use super::queries::{delete_if_exists, values_if_exists};
 use crate::Gid;
 use shard::{ServerConn, ShardError};
 use sql::literal::hex_bytes;
@@ -96,7 +96,7 @@ async fn remove_new_parents(conn: &mut ServerConn, gids: &[[u8; 16]]) -> Result<
         "SELECT HEX(mark), HEX(gid) FROM {} AND RIGHT(mark, 8) = {NEW_PARENT} LIMIT {BATCH_SIZE}",
         records_of(gids)
     );
-    for row in texts(conn, &find).await? {
+    for row in conn.rows_of(&find).await? {
         let [mark, gid] = <[String; 2]>::try_from(row).unwrap_or_default();
         let sql = format!("DELETE FROM {LOCK_TABLE} WHERE mark = x'{mark}' AND gid = x'{gid}'");
         conn.run(&sql).await?;

@@ -7,20 +7,12 @@ use shard::{ServerConn, ShardError};
 /// Maximum number of undo tables probed by one statement.
 const TABLES_PER_QUERY: usize = 50;
 
-pub(super) async fn texts(
-    conn: &mut ServerConn,
-    sql: &str,
-) -> Result<Vec<Vec<String>>, ShardError> {
-    let result = conn.run(sql).await?;
-    result.text_rows().map_err(|e| conn.broken(e))
-}
-
 /// Returns all values that a query selects, or none if one of its tables does not exist.
 pub(super) async fn values_if_exists(
     conn: &mut ServerConn,
     sql: &str,
 ) -> Result<Vec<String>, ShardError> {
-    match texts(conn, sql).await {
+    match conn.rows_of(sql).await {
         Err(ShardError::Server { err, .. }) if err.code == ER_NO_SUCH_TABLE => Ok(Vec::new()),
         rows => Ok(rows?.concat()),
     }
@@ -44,7 +36,7 @@ pub(super) async fn system_table_comment(
          AND TABLE_NAME = '{}'",
         table.rsplit('.').next().unwrap_or_default()
     );
-    Ok(texts(conn, &sql).await?.concat().pop())
+    Ok(conn.rows_of(&sql).await?.concat().pop())
 }
 
 /// Returns the qualified names of the system tables that begin with `kind`, without opening them.
@@ -53,7 +45,7 @@ pub(super) async fn system_tables(
     kind: &str,
 ) -> Result<Vec<String>, ShardError> {
     let sql = format!("SHOW TABLES FROM {SCHEMA} LIKE '{kind}\\_%'");
-    let names = texts(conn, &sql).await?.concat();
+    let names = conn.rows_of(&sql).await?.concat();
     Ok(names
         .iter()
         .map(|name| format!("{SCHEMA}.{name}"))

@@ -41,8 +41,7 @@ pub(crate) async fn list(conn: &mut ServerConn, shard: ShardId) -> Result<Vec<Fo
         return Ok(Vec::new());
     }
     let sql = "SELECT HEX(gid), COALESCE(obstacle, '') FROM shardwright_sys.provisional";
-    let result = conn.run(sql).await?;
-    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn.rows_of(sql).await?;
     let read = |row: Vec<String>| {
         let [gid, obstacle] = <[String; 2]>::try_from(row).ok()?;
         let xid = Xid {

@@ -7,7 +7,7 @@
 
 use super::existing_triggers::ExistingTrigger;
 use super::name::{self, undo_table};
-use super::queries::{system_table_comment, system_tables, texts};
+use super::queries::{system_table_comment, system_tables};
 use super::setup::{has_undo_tables, remove};
 use super::setup_lock::{Patience, locked};
 use super::table::UndoTable;
@@ -90,7 +90,7 @@ pub async fn renew_all(
 async fn retained(conn: &mut ServerConn, condition: &str) -> Result<BTreeSet<String>, ShardError> {
     let sql =
         format!("SELECT images FROM {EXPIRY_TABLE} WHERE needed_until > NOW() AND {condition}");
-    Ok(BTreeSet::from_iter(texts(conn, &sql).await?.concat()))
+    Ok(BTreeSet::from_iter(conn.rows_of(&sql).await?.concat()))
 }
 
 async fn is_retained(conn: &mut ServerConn, log_table: &str) -> Result<bool, ShardError> {
@@ -115,7 +115,7 @@ async fn fully_logged(conn: &mut ServerConn) -> Result<BTreeSet<String>, ShardEr
         name::SCHEMA
     );
     let mut triggers: BTreeMap<TableName, Vec<String>> = BTreeMap::new();
-    for row in texts(conn, &sql).await? {
+    for row in conn.rows_of(&sql).await? {
         let [database, table, trigger] = <[String; 3]>::try_from(row).unwrap_or_default();
         let table = TableName::new(database.as_str(), table.as_str());
         triggers.entry(table).or_default().push(trigger);
@@ -183,7 +183,7 @@ pub async fn remove_unneeded(conn: &mut ServerConn) -> Result<(), ShardError> {
         };
         let work = async |conn: &mut ServerConn| {
             let row = format!("SELECT 1 FROM {EXPIRY_TABLE} WHERE images = '{log_table}'");
-            if texts(conn, &row).await?.is_empty() {
+            if conn.rows_of(&row).await?.is_empty() {
                 remove(conn, &table).await?;
             }
             Ok(())

@@ -1,7 +1,6 @@
 //! Reads what an undo log depends on: a table, and the tables that foreign keys relate it to.
 
 use super::cascade_graph::CascadeGraph;
-use super::queries::texts;
 use super::table::{UndoMetadata, has_delete_trigger};
 use super::{NotUndoable, UndoTable};
 use catalog::TableName;
@@ -33,7 +32,7 @@ pub(super) async fn read(
             "SELECT DISTINCT COLUMN_NAME FROM information_schema.STATISTICS WHERE {}",
             is_table(table)
         );
-        metadata.indexed = texts(conn, &sql).await?.concat();
+        metadata.indexed = conn.rows_of(&sql).await?.concat();
     }
     metadata.foreign_keys = child_keys::read_if_referenced(conn, table).await?;
     Ok(Some(UndoTable::of(table, &info.definition, &metadata)))
@@ -58,7 +57,7 @@ async fn table_options(
         is_table(table)
     );
     let [engine, kind] =
-        <[String; 2]>::try_from(texts(conn, &sql).await?.concat()).unwrap_or_default();
+        <[String; 2]>::try_from(conn.rows_of(&sql).await?.concat()).unwrap_or_default();
     let mut metadata = UndoMetadata {
         engine,
         is_versioned: kind == "SYSTEM VERSIONED",
@@ -173,7 +172,7 @@ async fn indexes(
         is_table(table)
     );
     let mut indexes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for row in texts(conn, &sql).await? {
+    for row in conn.rows_of(&sql).await? {
         if let Ok([index, column]) = <[String; 2]>::try_from(row) {
             indexes.entry(index).or_default().push(column);
         }

@@ -28,11 +28,7 @@ pub async fn init_session(conn: &mut ServerConn) -> Result<(), ShardError> {
 }
 
 async fn first_column(conn: &mut ServerConn, sql: &str) -> Result<Vec<String>, ShardError> {
-    let rows = conn
-        .run(sql)
-        .await?
-        .text_rows()
-        .map_err(|e| conn.broken(e))?;
+    let rows = conn.rows_of(sql).await?;
     Ok(rows
         .into_iter()
         .filter_map(|row| row.into_iter().next())

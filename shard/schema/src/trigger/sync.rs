@@ -72,8 +72,7 @@ pub async fn names(conn: &mut ServerConn, table: &TableName) -> Result<Vec<Strin
         quote_string(&table.database),
         quote_string(&table.table)
     );
-    let response = conn.run(&sql).await?;
-    let rows = response.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn.rows_of(&sql).await?;
     Ok(rows.into_iter().flatten().collect())
 }
 

@@ -3,7 +3,6 @@
 use super::{BUCKETS, LockBypass, LockClass, LockKind};
 use crate::undo::driver::connect;
 use crate::undo::name::LOCK_TABLE;
-use crate::undo::queries::texts;
 use shard::account::{bypass_lock_name, lock_name};
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +71,7 @@ impl UsedClasses {
              FROM {LOCK_TABLE} FORCE INDEX (gid) WHERE gid IS NOT NULL AND kinds"
         );
         let mut found = BTreeSet::new();
-        for value in texts(conn, &sql).await?.concat() {
+        for value in conn.rows_of(&sql).await?.concat() {
             let [bucket, kinds] = value
                 .parse::<u16>()
                 .map_err(|e| conn.broken(e))?
