@@ -111,7 +111,10 @@ pub struct RecoveryService {
 
 /// One connection per shard, reused until it fails, and the provisional branches found so far.
 #[derive(Default)]
-struct Conns(BTreeMap<ShardId, ServerConn>, ProvisionalBranches);
+struct Conns {
+    by_shard: BTreeMap<ShardId, ServerConn>,
+    provisional: ProvisionalBranches,
+}
 
 impl RecoveryService {
     /// Starts the background tasks that resolve in-doubt transactions and purge undo logs.
@@ -155,7 +158,7 @@ impl RecoveryService {
                 || last_purge.elapsed() > self.config.decision_retention();
             if !has_own_work && poll.can_skip(epoch).await {
                 recovery = BranchTracker::default();
-                conns.1 = ProvisionalBranches::default();
+                conns.provisional = ProvisionalBranches::default();
                 self.state.prepared.store(0, Ordering::Relaxed);
                 self.state.oldest_ms.store(0, Ordering::Relaxed);
                 supervisor::succeeded();
@@ -183,19 +186,20 @@ impl RecoveryService {
             let listed = recovery.without(|xid| unlisted.contains(&xid.shard));
             self.resolve_due(&catalog, &mut conns, &listed, began.elapsed())
                 .await;
-            conns.1.end_round().await;
-            let blocked = conns.1.blocked() as u64;
+            conns.provisional.end_round().await;
+            let blocked = conns.provisional.blocked() as u64;
             self.state.blocked.store(blocked, Ordering::Relaxed);
             self.state
                 .prepared
                 .store(recovery.len() as u64, Ordering::Relaxed);
             // A blocked branch has a decision: it waits for an operator, not for a shard.
-            let in_doubt = recovery.without(|xid| conns.1.is_blocked(xid));
+            let in_doubt = recovery.without(|xid| conns.provisional.is_blocked(xid));
             let oldest = in_doubt.oldest(began.elapsed());
             let oldest = oldest.as_millis() as u64;
             self.state.oldest_ms.store(oldest, Ordering::Relaxed);
             // Younger branches are commits in flight. All proxies report and resolve the others.
-            let is_settled = recovery.oldest(began.elapsed()) < scan_interval && conns.1.is_idle();
+            let is_settled =
+                recovery.oldest(began.elapsed()) < scan_interval && conns.provisional.is_idle();
             poll.record(catalog.epoch, all_listed && is_settled);
             if all_listed {
                 supervisor::succeeded();
@@ -224,8 +228,8 @@ impl RecoveryService {
         shard: ShardId,
     ) -> Option<&'c mut ServerConn> {
         let usable = |c: &ServerConn| !c.dirty && !c.is_stale();
-        if !conns.0.get(&shard).is_some_and(usable) {
-            conns.0.remove(&shard);
+        if !conns.by_shard.get(&shard).is_some_and(usable) {
+            conns.by_shard.remove(&shard);
             let handle = self.shards.all().get(catalog.shard_name(shard)).cloned()?;
             // A frozen shard must not delay the others. But a restarted one serves reads before its next
             // health check, and should not serve them without its branches' changes.
@@ -245,14 +249,14 @@ impl RecoveryService {
                 Some(wait) => tokio::time::timeout(wait, connect).await.ok()?,
             };
             match connected {
-                Ok(conn) => conns.0.insert(shard, conn),
+                Ok(conn) => conns.by_shard.insert(shard, conn),
                 Err(error) => {
                     tracing::debug!(%error, "cannot connect to a shard to scan for in-doubt branches");
                     return None;
                 }
             };
         }
-        conns.0.get_mut(&shard)
+        conns.by_shard.get_mut(&shard)
     }
 
     /// Runs `work` on all shards concurrently. The result is `None` for a shard without a connection.
@@ -266,19 +270,19 @@ impl RecoveryService {
         let shards = catalog.shard_ids();
         let visits = shards.iter().map(|&shard| {
             let mut own = Conns::default();
-            own.0.extend(conns.0.remove_entry(&shard));
+            own.by_shard.extend(conns.by_shard.remove_entry(&shard));
             async move {
                 let result = match self.conn(catalog, &mut own, shard).await {
                     Some(conn) => Some(work(conn, shard).await),
                     None => None,
                 };
-                (own.0, result)
+                (own.by_shard, result)
             }
         });
         let visits = join_all(visits).await;
         let mut results = BTreeMap::new();
         for (shard, (conn, result)) in shards.into_iter().zip(visits) {
-            conns.0.extend(conn);
+            conns.by_shard.extend(conn);
             results.insert(shard, result);
         }
         results
@@ -301,7 +305,7 @@ impl RecoveryService {
             match listed {
                 Ok((mut xids, provisional)) => {
                     xids.extend(provisional.iter().map(|(xid, _)| xid));
-                    conns.1.note(shard, provisional);
+                    conns.provisional.note(shard, provisional);
                     recovery.note(shard, &xids, began.elapsed());
                 }
                 Err(error) => {
@@ -329,7 +333,10 @@ impl RecoveryService {
             }
         }
         // Keep the queue while a shard is down: its branches appear when it returns.
-        let all_reachable = catalog.shard_ids().iter().all(|s| conns.0.contains_key(s));
+        let all_reachable = catalog
+            .shard_ids()
+            .iter()
+            .all(|s| conns.by_shard.contains_key(s));
         expedited.retain(|_, since| !all_reachable && since.elapsed() < EXPEDITED_TTL);
         due
     }
@@ -366,7 +373,7 @@ impl RecoveryService {
                 if stuck.contains(&xid.shard) {
                     continue;
                 }
-                let is_provisional = conns.1.contains(&xid);
+                let is_provisional = conns.provisional.contains(&xid);
                 let Some(conn) = self.conn(catalog, conns, xid.shard).await else {
                     continue;
                 };
@@ -403,13 +410,13 @@ impl RecoveryService {
         let shards = self.shards.all();
         for xid in branches
             .iter()
-            .filter(|x| conns.1.contains(x))
+            .filter(|x| conns.provisional.contains(x))
             .copied()
             .collect::<Vec<_>>()
         {
             let handle = shards.get(catalog.shard_name(xid.shard));
             if let Some(handle) = handle.filter(|h| h.health.status() == HealthStatus::Up) {
-                conns.1.hold(handle.privileged_login(), xid).await;
+                conns.provisional.hold(handle.privileged_login(), xid).await;
             }
         }
     }
@@ -427,7 +434,11 @@ impl RecoveryService {
         let Some(handle) = handle.filter(|h| !h.health.is_down()) else {
             return;
         };
-        match conns.1.end(handle.privileged_login(), xid, decision).await {
+        match conns
+            .provisional
+            .end(handle.privileged_login(), xid, decision)
+            .await
+        {
             Ok(true) => {
                 self.state.recovered.fetch_add(1, Ordering::Relaxed);
                 let shard = &handle.login.shard;

@@ -10,6 +10,13 @@ use postgres_sql::ddl::{self, Index, PgAlteration};
 use postgres_sql::names::{literal, quote, quote_table, stored};
 use sql::literal::hex_utf8;
 
+/// How a new foreign key treats the rows that its table already has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ExistingRows {
+    Validated,
+    Trusted,
+}
+
 impl Session {
     pub(super) async fn index_names(&mut self, table: &TableName) -> Outcome<Vec<String>> {
         let sql = "SELECT relname FROM pg_index JOIN pg_class ON oid = indexrelid WHERE indrelid";
@@ -119,17 +126,22 @@ impl Session {
             ),
             (None, None) => {}
         }
-        self.add_foreign_keys(table, self.variables.checks_foreign_keys)
-            .await?;
+        let rows = if self.variables.checks_foreign_keys {
+            ExistingRows::Validated
+        } else {
+            ExistingRows::Trusted
+        };
+        self.add_foreign_keys(table, rows).await?;
         // A child may be older than its parent, as in a dump, or have lost its key with the parent's index.
         for child in self.children_of(&table.name).await? {
-            self.add_foreign_keys(&child, false).await?;
+            self.add_foreign_keys(&child, ExistingRows::Trusted).await?;
         }
         Ok(())
     }
 
     /// Adds the foreign keys that PostgreSQL lacks and whose parents exist.
-    pub(super) async fn add_foreign_keys(&mut self, child: &PgTable, validates: bool) -> Outcome {
+    async fn add_foreign_keys(&mut self, child: &PgTable, rows: ExistingRows) -> Outcome {
+        let validates = rows == ExistingRows::Validated;
         let sql = format!(
             "SELECT conname FROM pg_constraint WHERE conrelid = {}::regclass",
             literal(&quote_table(&child.name))
