@@ -169,7 +169,7 @@ mod tests {
         }
         let id = catalog::ShardId(1);
         let mut catalog = catalog;
-        let server = catalog::Shard::new(id, "old", catalog::InstanceId(1), ("host", 3306));
+        let server = catalog::Shard::new(id, "old", catalog::InstanceId(1), "host", 3306);
         catalog.external_servers.insert(id, server);
         assert_eq!(of(drain, &catalog), AccessRole::Admin);
     }

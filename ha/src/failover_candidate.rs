@@ -67,7 +67,7 @@ pub fn members<'a>(set: &ReplicaSet<'a>) -> Vec<(&'a Instance, &'a ServerStatus)
 
 /// Selects the instance to promote: one that has all that any member has received. A restarted primary is
 /// preferred, then the old primary's zone.
-pub fn select_candidate<'a>(
+pub(crate) fn select_candidate<'a>(
     set: &ReplicaSet<'a>,
     wanted: Option<InstanceId>,
 ) -> Result<&'a Instance, String> {

@@ -23,6 +23,6 @@ pub mod topology;
 pub use diagnosis::{Problem, ProblemKind};
 pub use monitor::Monitor;
 pub use provision::ProvisionHandler;
-pub use server::{InstanceLogin, LoginSource};
+pub use server::{InstanceLogin, LoginSource, NoInstanceLogin};
 pub use summary::InstanceSummary;
 pub use topology::{InstanceReport, ShardReport, Topology};

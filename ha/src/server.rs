@@ -39,7 +39,18 @@ pub struct InstanceLogin {
 }
 
 /// Returns the management account of the shard with this name, or why there is none.
-pub type LoginSource = Arc<dyn Fn(&str) -> Result<InstanceLogin, String> + Send + Sync>;
+pub type LoginSource = Arc<dyn Fn(&str) -> Result<InstanceLogin, NoInstanceLogin> + Send + Sync>;
+
+/// Why a shard has no management account.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum NoInstanceLogin {
+    /// The configuration has none.
+    #[error("this proxy has no account for the shard")]
+    NotConfigured,
+    /// The account's password file or CA file is unusable.
+    #[error("{0}")]
+    Unusable(String),
+}
 
 /// A failed request to an instance.
 #[derive(Debug, thiserror::Error)]
@@ -114,7 +125,8 @@ impl InstanceConn {
     /// Connects and logs in.
     pub async fn connect(
         login: &InstanceLogin,
-        (host, port): (&str, u16),
+        host: &str,
+        port: u16,
     ) -> Result<Self, InstanceError> {
         let tls = login.tls_ca.clone().map(|ca| {
             let options = SslOpts::default().with_root_certs(vec![ca.into()]);

@@ -106,9 +106,11 @@ impl ServerSnapshot {
     /// Takes a snapshot with two new connections to the server, for which `login` is the privileged login.
     /// `packet_max` is the `max_allowed_packet` of the server that will run the dump.
     pub async fn take(
-        (mut reader, locker): (InstanceConn, InstanceConn),
+        mut reader: InstanceConn,
+        locker: InstanceConn,
         login: &Login,
-        (purpose, packet_max): (SnapshotPurpose, usize),
+        purpose: SnapshotPurpose,
+        packet_max: usize,
     ) -> Result<Self, SnapshotError> {
         // MariaDB logs even a read-only transaction's SAVEPOINT, which is an errant transaction on a replica.
         // An account that manages replicas has the privilege for this.

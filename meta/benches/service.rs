@@ -98,9 +98,9 @@ fn print_percentiles(what: &str, mut times: Vec<Duration>) {
     );
 }
 
-/// Returns a definition with eight columns, a primary key and another unique key. Each `n` gives a different
-/// one.
-fn definition(n: u64) -> TableDefinition {
+/// Returns a definition with eight columns, a primary key and another unique key. Each `seed` gives a
+/// different one.
+fn definition(seed: u64) -> TableDefinition {
     use catalog::definition::{Column, UniqueKey};
     let column = |c: u64| Column {
         name: format!("column_number_{c}"),
@@ -108,7 +108,7 @@ fn definition(n: u64) -> TableDefinition {
             .to_string(),
         collation: ["", "utf8mb4_general_ci", "", ""][c as usize % 4].to_string(),
         nullable: c > 1,
-        default: (c % 4 == 3).then(|| n.to_string()),
+        default: (c % 4 == 3).then(|| seed.to_string()),
         ..Column::default()
     };
     let unique = |name: &str, columns: &[u64]| UniqueKey {
@@ -133,7 +133,7 @@ fn large_state() -> State {
         let name = format!("shard{n:04}");
         let host = format!("10.1.{}.{}", n / 250, n % 250);
         let id = ShardId(n);
-        let shard = Shard::new(id, &name, InstanceId(n), (&host, 3306));
+        let shard = Shard::new(id, &name, InstanceId(n), &host, 3306);
         c.shards.insert(id, shard);
     }
     let database = Database {

@@ -12,7 +12,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use catalog::format::{LATEST_FORMAT, OLDEST_FORMAT, too_old};
 use catalog::{Proposal, Rejected};
-use meta_client::http::{has_bearer_token, submit_path};
+use meta_client::http::{Forwarding, has_bearer_token, submit_path};
 use meta_client::protocol::{LONG_POLL_MS_MAX, Renew};
 use meta_client::{MemberChange, MetaError};
 use serde::{Deserialize, Serialize};
@@ -109,13 +109,16 @@ fn respond<T: Serialize>(result: Result<T, MetaError>) -> Response {
 
 /// The query parameter that marks a forwarded request, which is not forwarded again.
 #[derive(Deserialize)]
-struct Forwarding {
+struct ForwardedQuery {
     forwarded: Option<u8>,
 }
 
-impl Forwarding {
-    fn may_forward(&self) -> bool {
-        self.forwarded.is_none()
+impl ForwardedQuery {
+    fn forwarding(&self) -> Forwarding {
+        match self.forwarded {
+            None => Forwarding::Allowed,
+            Some(_) => Forwarding::Forbidden,
+        }
     }
 }
 
@@ -136,10 +139,10 @@ struct InitRequest {
 
 async fn submit(
     State(app): State<App>,
-    Query(h): Query<Forwarding>,
+    Query(query): Query<ForwardedQuery>,
     Json(p): Json<Proposal>,
 ) -> Response {
-    respond(app.node.commit_proposal(p, h.may_forward()).await)
+    respond(app.node.commit_proposal(p, query.forwarding()).await)
 }
 
 async fn poll_catalog(State(app): State<App>, Query(s): Query<PollParams>) -> Response {
@@ -156,10 +159,10 @@ async fn poll_catalog(State(app): State<App>, Query(s): Query<PollParams>) -> Re
 
 async fn renew(
     State(app): State<App>,
-    Query(h): Query<Forwarding>,
+    Query(query): Query<ForwardedQuery>,
     Json(r): Json<Renew>,
 ) -> Response {
-    respond(app.node.renew(r, h.may_forward()).await)
+    respond(app.node.renew(r, query.forwarding()).await)
 }
 
 /// The query parameter that leaves only the catalog's epoch in a state.
@@ -170,10 +173,10 @@ struct Projection {
 
 async fn state(
     State(app): State<App>,
-    Query(h): Query<Forwarding>,
+    Query(query): Query<ForwardedQuery>,
     Query(projection): Query<Projection>,
 ) -> Response {
-    let state = app.node.read(h.may_forward()).await;
+    let state = app.node.read(query.forwarding()).await;
     if projection.epoch_only.is_some() {
         respond(state.map(|s| serde_json::json!({ "catalog": { "epoch": s.catalog.epoch } })))
     } else {
@@ -181,12 +184,12 @@ async fn state(
     }
 }
 
-async fn proxies(State(app): State<App>, Query(h): Query<Forwarding>) -> Response {
-    respond(app.node.proxy_list(h.may_forward()).await)
+async fn proxies(State(app): State<App>, Query(query): Query<ForwardedQuery>) -> Response {
+    respond(app.node.proxy_list(query.forwarding()).await)
 }
 
-async fn cluster(State(app): State<App>, Query(h): Query<Forwarding>) -> Response {
-    respond(Ok(app.node.cluster_view(h.may_forward()).await))
+async fn cluster(State(app): State<App>, Query(query): Query<ForwardedQuery>) -> Response {
+    respond(Ok(app.node.cluster_view(query.forwarding()).await))
 }
 
 /// Bootstraps a new service on this node. Fails if the node already belongs to one.
@@ -211,8 +214,8 @@ async fn init(State(app): State<App>, Json(r): Json<InitRequest>) -> Response {
 
 async fn members(
     State(app): State<App>,
-    Query(h): Query<Forwarding>,
+    Query(query): Query<ForwardedQuery>,
     Json(c): Json<MemberChange>,
 ) -> Response {
-    respond(app.node.members(c, h.may_forward()).await)
+    respond(app.node.members(c, query.forwarding()).await)
 }

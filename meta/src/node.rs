@@ -13,7 +13,7 @@ use crate::raft::state_machine::{CatalogUpdate, StateMachine};
 use crate::raft::{self, Raft};
 use catalog::{Catalog, Change, ChangeResult, Fence, Proposal, State};
 use format_gate::WriteAttempt;
-use meta_client::http::{Http, HttpError};
+use meta_client::http::{Forwarding, Http, HttpError};
 use meta_client::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use meta_client::request::{accepted, proposal};
 use meta_client::{
@@ -251,12 +251,12 @@ impl MetaNode {
         self.0.http.as_ref().ok_or_else(none)
     }
 
-    /// Commits a proposal, forwarding it to the leader if `forward` is true. Retrying the same proposal is
+    /// Commits a proposal, forwarding it to the leader if that is allowed. Retrying the same proposal is
     /// safe.
     pub async fn commit_proposal(
         &self,
         proposal: Proposal,
-        forward: bool,
+        forwarding: Forwarding,
     ) -> Result<ChangeResult, MetaError> {
         let mut retries = Backoff::fixed(RETRY_DELAY).within(SUBMIT_TIMEOUT);
         let mut maybe_done = false;
@@ -277,13 +277,16 @@ impl MetaNode {
                 }
             }
             if let Some(address) = to {
-                if !forward {
+                if forwarding == Forwarding::Forbidden {
                     why = "this node is not the leader".to_string();
                     break;
                 }
-                let sent = self
-                    .http()?
-                    .submit(&address, &proposal, true, ATTEMPT_TIMEOUT);
+                let sent = self.http()?.submit(
+                    &address,
+                    &proposal,
+                    Forwarding::Forbidden,
+                    ATTEMPT_TIMEOUT,
+                );
                 match sent.await {
                     Ok(result) => return Ok(result),
                     Err(HttpError::Refused(MetaError::Unavailable(e))) => why = e,
@@ -385,10 +388,14 @@ impl MetaNode {
     }
 
     /// Renews a proxy's lease. Only the leader tracks leases.
-    pub async fn renew(&self, renew: Renew, forward: bool) -> Result<RenewReply, MetaError> {
+    pub async fn renew(
+        &self,
+        renew: Renew,
+        forwarding: Forwarding,
+    ) -> Result<RenewReply, MetaError> {
         // A renewal needs no consensus. Only fencing does, and that goes through the log.
         match self.last_known_leader()? {
-            Some(address) if forward => {
+            Some(address) if forwarding == Forwarding::Allowed => {
                 let sent =
                     self.http()?
                         .post(&address, "/v1/renew?forwarded=1", &renew, ATTEMPT_TIMEOUT);
@@ -505,10 +512,10 @@ impl MetaNode {
     }
 
     /// Returns the state through a linearizable read.
-    pub async fn read(&self, forward: bool) -> Result<State, MetaError> {
+    pub async fn read(&self, forwarding: Forwarding) -> Result<State, MetaError> {
         match self.leader().await? {
             None => Ok(self.0.machine.state()),
-            Some(address) if forward => {
+            Some(address) if forwarding == Forwarding::Allowed => {
                 let path = "/v1/state?forwarded=1";
                 Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
@@ -519,7 +526,10 @@ impl MetaNode {
     }
 
     /// Returns the registered proxies as the leader sees them.
-    pub(crate) async fn proxy_list(&self, forward: bool) -> Result<Vec<ProxyView>, MetaError> {
+    pub(crate) async fn proxy_list(
+        &self,
+        forwarding: Forwarding,
+    ) -> Result<Vec<ProxyView>, MetaError> {
         match self.leader().await? {
             None => {
                 let mut leases = self.leases();
@@ -528,7 +538,7 @@ impl MetaNode {
                 let view = |s: &State| leases.view(&s.incarnations, now);
                 Ok(self.0.machine.with_state(view))
             }
-            Some(address) if forward => {
+            Some(address) if forwarding == Forwarding::Allowed => {
                 let path = "/v1/proxies?forwarded=1";
                 Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
@@ -558,12 +568,12 @@ impl MetaService for MetaNode {
     ) -> BoxFuture<Result<ChangeResult, MetaError>> {
         let node = self.clone();
         let p = proposal(who, change, expected_epoch);
-        Box::pin(async move { accepted(node.commit_proposal(p?, true).await?) })
+        Box::pin(async move { accepted(node.commit_proposal(p?, Forwarding::Allowed).await?) })
     }
 
     fn state(&self) -> BoxFuture<Result<State, MetaError>> {
         let node = self.clone();
-        Box::pin(async move { node.read(true).await })
+        Box::pin(async move { node.read(Forwarding::Allowed).await })
     }
 
     fn cluster(&self) -> BoxFuture<Result<ClusterView, MetaError>> {
@@ -573,11 +583,11 @@ impl MetaService for MetaNode {
 
     fn change_members(&self, change: MemberChange) -> BoxFuture<Result<ClusterView, MetaError>> {
         let node = self.clone();
-        Box::pin(async move { node.members(change, true).await })
+        Box::pin(async move { node.members(change, Forwarding::Allowed).await })
     }
 
     fn proxies(&self) -> BoxFuture<Result<Vec<ProxyView>, MetaError>> {
         let node = self.clone();
-        Box::pin(async move { node.proxy_list(true).await })
+        Box::pin(async move { node.proxy_list(Forwarding::Allowed).await })
     }
 }

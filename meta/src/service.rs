@@ -3,6 +3,7 @@
 use crate::{MetaNode, NodeStartError};
 use catalog::format::LATEST_FORMAT;
 use catalog::{Change, ChangeResult, Fence, PeerPort, Registration};
+use meta_client::http::Forwarding;
 use meta_client::protocol::{Renew, RenewReply};
 use meta_client::{MetaError, MetaService, Registered, RemoteConfig, RemoteMeta, token};
 use serde::Deserialize;
@@ -199,7 +200,7 @@ impl Service {
             incarnation: incarnation.load(Ordering::Relaxed),
             epoch,
         };
-        match node.renew(renew, false).await {
+        match node.renew(renew, Forwarding::Forbidden).await {
             Ok(RenewReply::Leased { draining, .. }) => return draining,
             Ok(RenewReply::Fenced) => incarnation.store(0, Ordering::Relaxed),
             Err(error) => tracing::debug!(%error, "cannot renew the lease"),

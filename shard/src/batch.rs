@@ -144,9 +144,9 @@ impl Batch {
             Some(bytes) if has_length(kind[0]) => {
                 let mut encoded = Vec::with_capacity(bytes.len() + 9);
                 wire::read::put_lenenc_bytes(&mut encoded, bytes);
-                self.params.push(kind, Some(&encoded), false);
+                self.params.push(kind, Some(&encoded));
             }
-            cell => self.params.push(kind, cell, false),
+            cell => self.params.push(kind, cell),
         }
     }
 

@@ -48,17 +48,17 @@ impl DigestOrder {
     ];
 
     /// The value to sort by; larger values come first.
-    pub fn rank(self, f: &StatementTotals) -> u64 {
+    pub fn rank(self, totals: &StatementTotals) -> u64 {
         match self {
-            DigestOrder::Time => f.total_us,
-            DigestOrder::Slowest => f.max_us,
-            DigestOrder::Mean => f.mean_us(),
-            DigestOrder::Count => f.count,
-            DigestOrder::Errors => f.errors,
-            DigestOrder::Rows => f.rows_sent + f.rows_changed,
-            DigestOrder::Shards => f.shards * 1_000 / f.count.max(1),
-            DigestOrder::Latest => f.last_ms,
-            DigestOrder::Slow => f.slow,
+            DigestOrder::Time => totals.total_us,
+            DigestOrder::Slowest => totals.max_us,
+            DigestOrder::Mean => totals.mean_us(),
+            DigestOrder::Count => totals.count,
+            DigestOrder::Errors => totals.errors,
+            DigestOrder::Rows => totals.rows_sent + totals.rows_changed,
+            DigestOrder::Shards => totals.shards * 1_000 / totals.count.max(1),
+            DigestOrder::Latest => totals.last_ms,
+            DigestOrder::Slow => totals.slow,
         }
     }
 }

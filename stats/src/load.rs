@@ -1,6 +1,7 @@
 //! Load statistics: per-worker totals that other threads can read, and their per-second history.
 
 use crate::histogram::{Buckets, SharedHistogram};
+use crate::totals::Measurement;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,12 +26,12 @@ fn add(sum: &AtomicU64, n: u64) {
 }
 
 impl WorkerTotals {
-    /// Counts a statement that took `total_us` microseconds.
-    pub fn add(&self, total_us: u64, failed: bool, slow: bool) {
-        self.latency.add(total_us);
-        add(&self.total_us, total_us);
-        add(&self.errors, failed.into());
-        add(&self.slow, slow.into());
+    /// Counts a finished statement.
+    pub fn add(&self, measurement: &Measurement<'_>) {
+        self.latency.add(measurement.total_us);
+        add(&self.total_us, measurement.total_us);
+        add(&self.errors, measurement.error.is_some().into());
+        add(&self.slow, measurement.is_slow.into());
     }
 
     /// A snapshot of the totals.
@@ -139,7 +140,13 @@ mod tests {
         let totals = WorkerTotals::default();
         let mut history = LoadHistory::default();
         for second in 1..=2_000 {
-            (0..second % 7).for_each(|n| totals.add(100 * n, n == 0, false));
+            for n in 0..second % 7 {
+                totals.add(&Measurement {
+                    total_us: 100 * n,
+                    error: (n == 0).then_some(1),
+                    ..Measurement::default()
+                });
+            }
             history.note(second, totals.load(), 3);
         }
         let seconds = history.after(0);

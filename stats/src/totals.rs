@@ -110,32 +110,32 @@ impl StatementTotals {
     }
 
     /// Adds other totals to these.
-    pub fn merge(&mut self, o: &StatementTotals) {
-        if o.count == 0 {
+    pub fn merge(&mut self, other: &StatementTotals) {
+        if other.count == 0 {
             return;
         }
-        if o.last_error != 0 && (self.last_error == 0 || o.last_ms >= self.last_ms) {
-            self.last_error = o.last_error;
+        if other.last_error != 0 && (self.last_error == 0 || other.last_ms >= self.last_ms) {
+            self.last_error = other.last_error;
         }
         if self.count == 0 {
-            self.min_us = o.min_us;
-            self.first_ms = o.first_ms;
+            self.min_us = other.min_us;
+            self.first_ms = other.first_ms;
         }
-        self.count += o.count;
-        self.errors += o.errors;
-        self.slow += o.slow;
-        self.rows_sent += o.rows_sent;
-        self.rows_changed += o.rows_changed;
-        self.bytes += o.bytes;
-        self.total_us += o.total_us;
-        self.wait_us += o.wait_us;
-        self.client_us += o.client_us;
-        self.merge_us += o.merge_us;
-        self.min_us = self.min_us.min(o.min_us);
-        self.max_us = self.max_us.max(o.max_us);
-        self.shards += o.shards;
-        self.first_ms = self.first_ms.min(o.first_ms);
-        self.last_ms = self.last_ms.max(o.last_ms);
+        self.count += other.count;
+        self.errors += other.errors;
+        self.slow += other.slow;
+        self.rows_sent += other.rows_sent;
+        self.rows_changed += other.rows_changed;
+        self.bytes += other.bytes;
+        self.total_us += other.total_us;
+        self.wait_us += other.wait_us;
+        self.client_us += other.client_us;
+        self.merge_us += other.merge_us;
+        self.min_us = self.min_us.min(other.min_us);
+        self.max_us = self.max_us.max(other.max_us);
+        self.shards += other.shards;
+        self.first_ms = self.first_ms.min(other.first_ms);
+        self.last_ms = self.last_ms.max(other.last_ms);
     }
 
     /// Time on the shards.

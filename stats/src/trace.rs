@@ -121,14 +121,14 @@ impl TracedStatement {
         (self.at_ms * 1_000).saturating_sub(self.total_us)
     }
 
-    /// Builds span `n`. Span 0 is the statement itself, and the others are its children.
-    fn span(&self, n: u64, name: &str, from: u64, to: u64) -> Value {
-        let id = |n| format!("{:016x}", self.span.wrapping_add(n));
+    /// Builds span `index`. Span 0 is the statement itself, and the others are its children.
+    fn span(&self, index: u64, name: &str, from: u64, to: u64) -> Value {
+        let id = |index| format!("{:016x}", self.span.wrapping_add(index));
         let application = self.context.parent.map(|p| p.to_string());
         json!({
             "traceId": self.context.trace.to_string(),
-            "spanId": id(n),
-            "parentSpanId": match n {
+            "spanId": id(index),
+            "parentSpanId": match index {
                 0 => application.unwrap_or_default(),
                 _ => id(0),
             },
@@ -183,9 +183,9 @@ impl TracedStatement {
         spans
     }
 
-    fn call(&self, n: u64, call: &ShardTime) -> Value {
+    fn call(&self, index: u64, call: &ShardTime) -> Value {
         let from = self.start() + call.asked_us;
-        let mut span = self.span(n, &call.to_string(), from, from + call.took_us);
+        let mut span = self.span(index, &call.to_string(), from, from + call.took_us);
         span["kind"] = json!(3);
         span["attributes"] = json!([
             attribute("shardwright.shard", &call.shard),

@@ -121,7 +121,7 @@ async fn check_server(
     shard: &Shard,
     address: (&str, u16),
 ) -> Result<(Admission, Vec<String>), Vec<String>> {
-    let login = (cluster.logins)(&shard.name).map_err(|why| vec![why])?;
+    let login = (cluster.logins)(&shard.name).map_err(|why| vec![why.to_string()])?;
     let unreadable = |name: &str, why: &str| {
         let user = &login.user;
         vec![format!(

@@ -125,7 +125,7 @@ pub fn instance_logins(
     let login = |config: &ShardConfig| {
         let login = config.privileged_login(Timeouts::default());
         login
-            .map_err(|e| e.to_string())
+            .map_err(|e| ha::NoInstanceLogin::Unusable(e.to_string()))
             .map(|login| ha::InstanceLogin {
                 user: login.user.to_string(),
                 password: login.password.to_string(),
@@ -136,7 +136,7 @@ pub fn instance_logins(
         .iter()
         .map(|a| (a.name.clone(), login(a)))
         .collect();
-    let missing = || Err("this proxy has no account for the shard".to_string());
+    let missing = || Err(ha::NoInstanceLogin::NotConfigured);
     let default = new_shards.map_or_else(missing, login);
     let postgres = postgres.map_or_else(missing, |config| login(&config.account("", ("", 0))));
     Arc::new(move |shard| {

@@ -158,12 +158,10 @@ async fn dump(
         ..cx.shared.primary_login(&shard.name)?
     };
     let dump = async {
-        let connections = (
-            cx.shared.connect(shard, instance).await?,
-            cx.shared.connect(shard, instance).await?,
-        );
+        let reader = cx.shared.connect(shard, instance).await?;
+        let locker = cx.shared.connect(shard, instance).await?;
         let snapshot =
-            ServerSnapshot::take(connections, &login, (SnapshotPurpose::Backup, PACKET_MAX))
+            ServerSnapshot::take(reader, locker, &login, SnapshotPurpose::Backup, PACKET_MAX)
                 .await?;
         let position = snapshot.position.clone();
         progress.expect_bytes(snapshot.estimated_bytes());

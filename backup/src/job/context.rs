@@ -64,10 +64,11 @@ impl BackupContext {
         shard: &Shard,
         instance: &Instance,
     ) -> Result<InstanceConn, BackupError> {
-        let login = (self.logins)(&shard.name).map_err(BackupError::Refused)?;
+        let login =
+            (self.logins)(&shard.name).map_err(|why| BackupError::Refused(why.to_string()))?;
         let connected = tokio::time::timeout(
             REQUEST_TIMEOUT,
-            InstanceConn::connect(&login, instance.address()),
+            InstanceConn::connect(&login, &instance.host, instance.port),
         );
         let connected = connected.await.map_err(failed).and_then(|conn| Ok(conn?));
         connected

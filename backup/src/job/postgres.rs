@@ -46,7 +46,8 @@ async fn copy(
         .get(&id)
         .zip(cut.snapshots.get(&id))
         .ok_or_else(|| failed("it has no snapshot"))?;
-    let login = (cx.shared.logins)(&shard.name).map_err(BackupError::Refused)?;
+    let login =
+        (cx.shared.logins)(&shard.name).map_err(|why| BackupError::Refused(why.to_string()))?;
     let databases = cut.catalog.databases.keys().map(String::as_str);
     let mut child = crate::postgres::database(shard, &login)
         .dump(snapshot, databases)

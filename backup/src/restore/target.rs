@@ -36,7 +36,7 @@ pub(super) async fn connect(
     port: u16,
 ) -> Result<InstanceConn, BackupError> {
     let connected =
-        tokio::time::timeout(CONNECT_TIMEOUT, InstanceConn::connect(login, (host, port))).await;
+        tokio::time::timeout(CONNECT_TIMEOUT, InstanceConn::connect(login, host, port)).await;
     let connected = connected.map_err(failed).and_then(|conn| Ok(conn?));
     let mut conn = connected.map_err(|error| error.on("cannot connect"))?;
     conn.run(SESSION).await?;

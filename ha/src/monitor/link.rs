@@ -4,7 +4,7 @@ use crate::observation::{Probe, ProbeFailure};
 use crate::server::{
     InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, Liveness, PROBE_TIMEOUT,
 };
-use catalog::Instance;
+use catalog::{Instance, Role};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -128,13 +128,10 @@ impl Link {
     /// Runs [`InstanceConn::check_liveness`]. Returns `None` unless it passes.
     pub(super) async fn check_liveness(
         &mut self,
-        is_replica: bool,
+        role: Role,
         with_position: bool,
     ) -> Option<Liveness> {
-        let check = self
-            .server
-            .as_mut()?
-            .check_liveness(is_replica, with_position);
+        let check = self.server.as_mut()?.check_liveness(role, with_position);
         let error = match within(PROBE_TIMEOUT, check).await {
             Ok(liveness) => return liveness,
             Err(error) => error,
@@ -164,7 +161,7 @@ impl Link {
             let login = login.clone();
             let (host, port) = self.address.clone();
             tokio::task::spawn_local(within(CONNECT_TIMEOUT, async move {
-                let mut server = InstanceConn::connect(&login, (&host, port)).await?;
+                let mut server = InstanceConn::connect(&login, &host, port).await?;
                 server.check_no_probe_hangs().await?;
                 server.status().await.map(|_| server)
             }))

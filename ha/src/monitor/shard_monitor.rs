@@ -203,7 +203,7 @@ impl ShardMonitor {
         let login = &(self.monitor.logins)(&shard.name);
         let probes = self.links.iter_mut().map(async |(id, link)| match login {
             Ok(login) => (*id, link.probe(login).await),
-            Err(why) => (*id, Err((ProbeFailure::Rejected, why.clone()))),
+            Err(why) => (*id, Err((ProbeFailure::Rejected, why.to_string()))),
         });
         let probes = join_all(probes).await.into_iter().collect();
         self.seen

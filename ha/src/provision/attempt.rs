@@ -64,7 +64,7 @@ pub(super) struct Attempt<'a> {
 
 impl Attempt<'_> {
     pub(super) fn login(&self) -> Result<InstanceLogin, JobError> {
-        (self.logins)(&self.shard.name).map_err(JobError::Permanent)
+        (self.logins)(&self.shard.name).map_err(|why| JobError::Permanent(why.to_string()))
     }
 
     /// Connects to an instance of the shard.
@@ -72,7 +72,7 @@ impl Attempt<'_> {
         let login = self.login()?;
         let connected = timeout(
             CONNECT_TIMEOUT,
-            InstanceConn::connect(&login, instance.address()),
+            InstanceConn::connect(&login, &instance.host, instance.port),
         )
         .await;
         let failed =
@@ -137,7 +137,9 @@ impl Attempt<'_> {
             .map(|(shard, other)| {
                 timeout(IDENTITY_TIMEOUT, async move {
                     let login = (self.logins)(&shard.name).ok()?;
-                    let mut server = InstanceConn::connect(&login, other.address()).await.ok()?;
+                    let mut server = InstanceConn::connect(&login, &other.host, other.port)
+                        .await
+                        .ok()?;
                     let sees_lock: bool = server.conn.query_first(sql.as_str()).await.ok()??;
                     sees_lock.then_some(other)
                 })

@@ -81,12 +81,11 @@ pub(super) async fn run(
     // The snapshot comes first, so that a refusal leaves the target as it is.
     progress.set_stage("taking a snapshot");
     let primary = shard.primary();
-    let connections = (
-        attempt.connect(primary).await?,
-        attempt.connect(primary).await?,
-    );
-    let purpose = (SnapshotPurpose::Replica, packet_max);
-    let snapshot = ServerSnapshot::take(connections, handle.privileged_login(), purpose).await?;
+    let reader = attempt.connect(primary).await?;
+    let locker = attempt.connect(primary).await?;
+    let login = handle.privileged_login();
+    let snapshot =
+        ServerSnapshot::take(reader, locker, login, SnapshotPurpose::Replica, packet_max).await?;
 
     progress.set_stage("dropping the old data");
     attempt.isolate(server).await?;

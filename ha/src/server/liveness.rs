@@ -3,6 +3,7 @@
 use super::status::{number, source_status};
 use super::{InstanceConn, InstanceError};
 use crate::observation::SourceStatus;
+use catalog::Role;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
 
@@ -51,11 +52,11 @@ impl InstanceConn {
     /// Returns `None` if a replica's replication has changed or is stuck since the last probe or check.
     pub(crate) async fn check_liveness(
         &mut self,
-        is_replica: bool,
+        role: Role,
         with_position: bool,
     ) -> Result<Option<Liveness>, InstanceError> {
         let mut liveness = Liveness::default();
-        if is_replica {
+        if role == Role::Replica {
             let rows = self.projected_rows("SHOW REPLICA STATUS", is_used).await?;
             let Some((row, before)) = rows.first().zip(self.last_source.take()) else {
                 return Ok(None);
@@ -69,7 +70,7 @@ impl InstanceConn {
         }
         if with_position {
             liveness.executed = Some(self.executed().await?);
-        } else if !is_replica {
+        } else if role == Role::Primary {
             self.conn.ping().await?;
         }
         Ok(Some(liveness))

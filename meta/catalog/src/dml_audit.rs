@@ -9,15 +9,25 @@ fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|i| !i.is_empty())
 }
 
-/// Returns true for a valid list of user names or, if `of_tables`, of table patterns.
-pub(crate) fn is_valid_list(list: &str, of_tables: bool) -> bool {
+fn is_name(name: &str) -> bool {
     // A misspelled pattern would silently audit nothing, so quotes and other wildcards are refused.
-    let is_name = |n: &str| n == "*" || !n.is_empty() && !n.contains(['*', '%', '`', '\'', '"']);
-    let is_valid = |item: &str| match item.split_once('.') {
-        _ if !of_tables => is_name(item),
-        Some((database, table)) => is_name(database) && is_name(table),
-        None => false,
-    };
+    name == "*" || !name.is_empty() && !name.contains(['*', '%', '`', '\'', '"'])
+}
+
+/// Returns true for a valid list of user names.
+pub(crate) fn is_user_list(list: &str) -> bool {
+    is_list_of(list, is_name)
+}
+
+/// Returns true for a valid list of table patterns.
+pub(crate) fn is_table_list(list: &str) -> bool {
+    is_list_of(list, |item| {
+        item.split_once('.')
+            .is_some_and(|(database, table)| is_name(database) && is_name(table))
+    })
+}
+
+fn is_list_of(list: &str, is_valid: fn(&str) -> bool) -> bool {
     list.len() <= LIST_BYTES_MAX && !list.contains(char::is_control) && items(list).all(is_valid)
 }
 

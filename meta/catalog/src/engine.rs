@@ -161,6 +161,6 @@ impl Catalog {
             // It may be creating a reference table.
             return invalid("a schema change is still in progress (SHOW DDL JOBS)");
         }
-        self.add_shard(name, (host, port), Some(servers.clone()))
+        self.add_shard(name, host, port, Some(servers.clone()))
     }
 }

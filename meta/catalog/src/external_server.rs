@@ -6,7 +6,7 @@ use crate::definition::TableDefinition;
 use crate::job::{NewJob, NewJobKind};
 use crate::model::{Catalog, Placement, Table};
 use crate::record::PlacementRecord;
-use crate::reshard::TableMove;
+use crate::reshard::{CutoverSide, TableMove};
 use crate::shard::Shard;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -23,9 +23,9 @@ pub struct Translation {
 }
 
 impl Translation {
-    /// Returns the definition after the cutover if `after` is true, else the one before it.
-    pub fn definition(&self, after: bool) -> &Arc<TableDefinition> {
-        if after { &self.after } else { &self.before }
+    /// Returns the definition on one side of the cutover.
+    pub fn definition(&self, side: CutoverSide) -> &Arc<TableDefinition> {
+        side.select(&self.before, &self.after)
     }
 }
 
@@ -71,7 +71,7 @@ impl Catalog {
                 same.name
             )));
         }
-        let external = self.with_new_ids(name, (host, port));
+        let external = self.with_new_ids(name, host, port);
         self.external_servers.insert(external.id, external);
         Ok(())
     }
@@ -122,26 +122,31 @@ mod tests {
     use super::*;
     use crate::{Command, ShardId, TableId, TableName};
 
-    fn put(name: &str, is_external: bool) -> Command {
-        let name = name.to_string();
-        let host = "h".to_string();
-        let port = 1;
-        if is_external {
-            Command::PutExternalServer { name, host, port }
-        } else {
-            Command::PutShard { name, host, port }
+    fn put_shard(name: &str) -> Command {
+        Command::PutShard {
+            name: name.to_string(),
+            host: "h".to_string(),
+            port: 1,
+        }
+    }
+
+    fn put_external(name: &str) -> Command {
+        Command::PutExternalServer {
+            name: name.to_string(),
+            host: "h".to_string(),
+            port: 1,
         }
     }
 
     #[test]
     fn an_external_server_is_not_a_shard_and_its_id_is_not_reused() {
-        let c = Catalog::default().apply(&put("s1", false)).unwrap();
-        let mut c = c.apply(&put("old", true)).unwrap();
+        let c = Catalog::default().apply(&put_shard("s1")).unwrap();
+        let mut c = c.apply(&put_external("old")).unwrap();
         assert_eq!(c.shard_ids(), [ShardId(1)]);
         assert_eq!(c.shard_name(ShardId(2)), "old");
-        assert!(c.apply(&put("old", false)).is_err() && c.apply(&put("s1", true)).is_err());
-        assert!(c.apply(&put("twice", true)).is_err());
-        let with_s2 = c.apply(&put("s2", false)).unwrap();
+        assert!(c.apply(&put_shard("old")).is_err() && c.apply(&put_external("s1")).is_err());
+        assert!(c.apply(&put_external("twice")).is_err());
+        let with_s2 = c.apply(&put_shard("s2")).unwrap();
         assert_eq!(with_s2.shard_ids(), [ShardId(1), ShardId(3)]);
         c.insert_table(Table {
             id: TableId(1),
@@ -165,7 +170,7 @@ mod tests {
         let name = "old".to_string();
         let c = c.apply(&Command::RemoveExternalServer { name }).unwrap();
         assert!(c.tables.is_empty() && c.external_servers.is_empty());
-        let c = c.apply(&put("s2", false)).unwrap();
+        let c = c.apply(&put_shard("s2")).unwrap();
         assert_eq!(c.shard_ids(), [ShardId(1), ShardId(3)]);
     }
 }

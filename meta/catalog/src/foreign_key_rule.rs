@@ -1,6 +1,7 @@
 //! Declarations for foreign keys that would cross shards, and their effects on the catalog.
 
 use crate::definition::{ForeignKey, UniqueKey};
+use crate::reshard::CutoverSide;
 use crate::{Catalog, Rejected, SameName, Table, TableName, TableRecord};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display, Formatter};
@@ -95,11 +96,11 @@ impl ForeignKeyChanges {
     }
 
     /// Given the keys on the shards in either state, returns those after the cutover or before it.
-    pub fn enforced(&self, current: &[ForeignKey], after: bool) -> Vec<ForeignKey> {
+    pub fn enforced(&self, current: &[ForeignKey], side: CutoverSide) -> Vec<ForeignKey> {
         let mut keys = current.to_vec();
         for conversion in &self.converted {
             keys.retain(|key| key.name != conversion.before.name);
-            if after {
+            if side == CutoverSide::After {
                 keys.extend(conversion.after.clone());
             } else {
                 keys.push(conversion.before.clone());
@@ -110,11 +111,12 @@ impl ForeignKeyChanges {
     }
 
     /// Gives `record` the keys after the cutover or before it. `known` is the table in either state.
-    pub(crate) fn apply(&self, known: &Table, record: &mut TableRecord, after: bool) {
+    pub(crate) fn apply(&self, known: &Table, record: &mut TableRecord, side: CutoverSide) {
+        let is_after = side == CutoverSide::After;
         let mut unenforced = known.options.unenforced_keys.clone();
         for conversion in self.converted.iter().filter(|c| c.after.is_none()) {
             unenforced.retain(|key| key.name != conversion.before.name);
-            unenforced.extend(after.then(|| conversion.before.clone()));
+            unenforced.extend(is_after.then(|| conversion.before.clone()));
         }
         if record.options.unenforced_keys != unenforced {
             Arc::make_mut(&mut record.options).unenforced_keys = unenforced;
@@ -123,10 +125,10 @@ impl ForeignKeyChanges {
             return;
         }
         let definition = Arc::make_mut(&mut record.definition);
-        definition.foreign_keys = self.enforced(&definition.foreign_keys, after);
+        definition.foreign_keys = self.enforced(&definition.foreign_keys, side);
         let unique = &mut definition.unique_keys;
         unique.retain(|key| !self.parent_keys.contains(key));
-        unique.extend(self.parent_keys.iter().filter(|_| after).cloned());
+        unique.extend(self.parent_keys.iter().filter(|_| is_after).cloned());
         unique.sort_by(|a, b| a.name.cmp(&b.name));
     }
 }

@@ -69,14 +69,24 @@ pub struct JobRecord {
     pub error_code: Option<(u16, String)>,
 }
 
+/// A command that has been applied to the catalog.
+pub(crate) struct AppliedCommand<'a> {
+    pub command: &'a Command,
+    pub before: &'a Catalog,
+    pub now: &'a Catalog,
+    /// The user who submitted the command.
+    pub who: &'a str,
+    pub at_ms: u64,
+}
+
 impl JobRecord {
-    fn new(job: JobId, job_type: JobType, text: &str, (who, at_ms): (&str, u64)) -> Self {
+    fn new(job: JobId, job_type: JobType, text: &str, change: &AppliedCommand<'_>) -> Self {
         Self {
             job,
             job_type,
             text: shortened(text),
-            who: who.to_string(),
-            started_at_ms: at_ms,
+            who: change.who.to_string(),
+            started_at_ms: change.at_ms,
             cutover_at_ms: None,
             ended: None,
             rows: 0,
@@ -131,21 +141,17 @@ impl JobHistory {
         }
     }
 
-    /// Records the DDL and import jobs that a change started or ended. `completes` is true if the change
-    /// completes a job.
-    pub(crate) fn record_jobs(
-        &mut self,
-        (before, now): (&Catalog, &Catalog),
-        completes: bool,
-        (who, at_ms): (&str, u64),
-    ) {
+    /// Records the DDL and import jobs that a change started or ended.
+    pub(crate) fn record_jobs(&mut self, change: &AppliedCommand<'_>) {
+        let AppliedCommand { before, now, .. } = change;
+        let completes = change.command.finishes_job();
         for lease in now
             .job_leases()
             .filter(|l| !before.jobs.contains_key(&l.id))
         {
             if let Some(job) = now.jobs.get(&lease.id) {
                 let text = job.statement_text();
-                self.push(JobRecord::new(job.id, lease.job_type, &text, (who, at_ms)));
+                self.push(JobRecord::new(job.id, lease.job_type, &text, change));
             }
         }
         for job in before
@@ -166,7 +172,7 @@ impl JobHistory {
                 } else {
                     outcome
                 };
-                record.ended = Some((at_ms, outcome));
+                record.ended = Some((change.at_ms, outcome));
                 if completes {
                     record.error.clear();
                 }
@@ -175,15 +181,12 @@ impl JobHistory {
     }
 
     /// Records the provisioning jobs that a change started or ended.
-    pub(crate) fn record_provisioning(
-        &mut self,
-        (before, now): (&Catalog, &Catalog),
-        by: (&str, u64),
-    ) {
+    pub(crate) fn record_provisioning(&mut self, change: &AppliedCommand<'_>) {
+        let AppliedCommand { before, now, .. } = change;
         for (lease, shard, instance) in now.provisioning_jobs() {
             if before.provisioning_job(lease.id).is_none() {
                 let text = format!("copy shard {} to instance {}", shard.name, instance.name);
-                self.push(JobRecord::new(lease.id, lease.job_type, &text, by));
+                self.push(JobRecord::new(lease.id, lease.job_type, &text, change));
             }
         }
         for (lease, shard, instance) in before.provisioning_jobs() {
@@ -196,34 +199,29 @@ impl JobHistory {
                 .get(&shard.id)
                 .and_then(|s| s.instance(instance.id));
             if instance.is_some_and(|i| i.is_active()) {
-                record.ended = Some((by.1, JobOutcome::Completed));
+                record.ended = Some((change.at_ms, JobOutcome::Completed));
                 record.error.clear();
             } else {
-                record.ended = Some((by.1, JobOutcome::Cancelled));
+                record.ended = Some((change.at_ms, JobOutcome::Cancelled));
             }
         }
     }
 
-    /// Records the backup jobs that `command` started or ended.
-    pub(crate) fn record_backups(
-        &mut self,
-        (before, now): (&Catalog, &Catalog),
-        command: &Command,
-        by: (&str, u64),
-    ) {
-        let before = &before.backups.jobs;
-        let now = &now.backups.jobs;
+    /// Records the backup jobs that a change started or ended.
+    pub(crate) fn record_backups(&mut self, change: &AppliedCommand<'_>) {
+        let before = &change.before.backups.jobs;
+        let now = &change.now.backups.jobs;
         for (id, job) in now.iter().filter(|(id, _)| !before.contains_key(id)) {
-            self.push(JobRecord::new(*id, JobType::Backup, &job.text(), by));
+            self.push(JobRecord::new(*id, JobType::Backup, &job.text(), change));
         }
-        let outcome = match command {
-            _ if command.finishes_job() => JobOutcome::Completed,
+        let outcome = match change.command {
+            command if command.finishes_job() => JobOutcome::Completed,
             Command::AsJobOwner { .. } => JobOutcome::Failed,
             _ => JobOutcome::Cancelled,
         };
         for id in before.keys().filter(|id| !now.contains_key(id)) {
             if let Some(record) = self.record_mut(*id) {
-                record.ended = Some((by.1, outcome));
+                record.ended = Some((change.at_ms, outcome));
                 if outcome == JobOutcome::Completed {
                     record.error.clear();
                 }
@@ -243,17 +241,17 @@ impl JobHistory {
     /// Records the resharding jobs that a change started, advanced or ended.
     pub(crate) fn record_reshards(
         &mut self,
-        (before, now): (&Catalog, &Catalog),
+        change: &AppliedCommand<'_>,
         progress: &BTreeMap<JobId, ReshardProgress>,
-        (who, at_ms): (&str, u64),
     ) {
+        let AppliedCommand { before, now, .. } = change;
         for (id, reshard) in &now.reshards {
             if !before.reshards.contains_key(id) {
                 let text = &reshard.spec.text;
-                self.push(JobRecord::new(*id, JobType::Reshard, text, (who, at_ms)));
+                self.push(JobRecord::new(*id, JobType::Reshard, text, change));
             }
             if let Some(record) = self.record_mut(*id) {
-                record.record_cutover(reshard, at_ms);
+                record.record_cutover(reshard, change.at_ms);
             }
         }
         for (id, last) in &before.reshards {
@@ -273,7 +271,7 @@ impl JobHistory {
                 (false, Some(_)) => JobOutcome::RolledBack,
                 (false, None) => JobOutcome::Cancelled,
             };
-            record.ended = (!now.reshards.contains_key(id)).then_some((at_ms, outcome));
+            record.ended = (!now.reshards.contains_key(id)).then_some((change.at_ms, outcome));
         }
     }
 

@@ -84,6 +84,22 @@ pub enum KeyUsage {
     Store,
 }
 
+/// What the non-ASCII bytes of a string are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyEncoding {
+    /// UTF-8.
+    Utf8,
+    /// Another character set, which a server may convert.
+    Other,
+}
+
+impl KeyEncoding {
+    /// Returns `Utf8` if `is_utf8`, and otherwise `Other`.
+    pub fn utf8_if(is_utf8: bool) -> Self {
+        if is_utf8 { Self::Utf8 } else { Self::Other }
+    }
+}
+
 /// The reason why the shard for a value cannot be determined without asking a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -124,25 +140,25 @@ impl KeyType {
     }
 
     /// Converts an integer to a key value.
-    pub fn from_int(&self, n: i128, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
+    pub fn from_int(&self, number: i128, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         match self {
             KeyType::Integer { min, max } => {
-                if usage == KeyUsage::Store && !(*min..=*max).contains(&n) {
+                if usage == KeyUsage::Store && !(*min..=*max).contains(&number) {
                     return Err(OUT_OF_RANGE);
                 }
-                Ok(KeyValue::Number(n))
+                Ok(KeyValue::Number(number))
             }
             KeyType::Decimal { precision, scale } => {
-                let v = n
+                let scaled = number
                     .checked_mul(10i128.pow(u32::from(*scale)))
                     .ok_or(OUT_OF_RANGE)?;
-                if usage == KeyUsage::Store && v.abs() >= 10i128.pow(u32::from(*precision)) {
+                if usage == KeyUsage::Store && scaled.abs() >= 10i128.pow(u32::from(*precision)) {
                     return Err(OUT_OF_RANGE);
                 }
-                Ok(KeyValue::Number(v))
+                Ok(KeyValue::Number(scaled))
             }
             KeyType::Text { .. } if usage == KeyUsage::Store => {
-                self.from_text(n.to_string().as_bytes(), true, usage)
+                self.from_text(number.to_string().as_bytes(), usage)
             }
             _ => Err(TYPE_MISMATCH),
         }
@@ -159,7 +175,7 @@ impl KeyType {
             }
             // A server compares strings with numbers as doubles: '5', '5.0' and '05' are all equal to 5.
             KeyType::Text { .. } if usage == KeyUsage::Store && is_printed_decimal(text) => {
-                return self.from_text(text.as_bytes(), true, usage);
+                return self.from_text(text.as_bytes(), usage);
             }
             _ => return Err(TYPE_MISMATCH),
         };
@@ -176,54 +192,68 @@ impl KeyType {
         Ok(KeyValue::Number(v))
     }
 
-    /// Converts a string to a key value. `utf8` tells whether non-ASCII bytes are UTF-8. A TIMESTAMP is read
-    /// as UTC.
-    pub fn from_text(&self, s: &[u8], utf8: bool, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
-        let is_unconverted = s.is_ascii() || utf8 && std::str::from_utf8(s).is_ok();
+    /// Converts a UTF-8 string to a key value. A TIMESTAMP is read as UTC.
+    pub fn from_text(&self, text: &[u8], usage: KeyUsage) -> Result<KeyValue, Unroutable> {
+        self.from_encoded(text, KeyEncoding::Utf8, usage)
+    }
+
+    /// Converts a string in the given encoding to a key value. A TIMESTAMP is read as UTC.
+    pub fn from_encoded(
+        &self,
+        bytes: &[u8],
+        encoding: KeyEncoding,
+        usage: KeyUsage,
+    ) -> Result<KeyValue, Unroutable> {
+        let is_utf8 = encoding == KeyEncoding::Utf8;
+        let is_unconverted = bytes.is_ascii() || is_utf8 && std::str::from_utf8(bytes).is_ok();
         match self {
             KeyType::Integer { .. } => {
-                let n = canonical_int(s).ok_or(TYPE_MISMATCH)?;
+                let n = canonical_int(bytes).ok_or(TYPE_MISMATCH)?;
                 if usage == KeyUsage::Compare && n.abs() >= EXACT_DOUBLE {
                     return Err(TYPE_MISMATCH);
                 }
                 self.from_int(n, usage)
             }
-            KeyType::Decimal { .. } => match std::str::from_utf8(s) {
+            KeyType::Decimal { .. } => match std::str::from_utf8(bytes) {
                 Ok(t) if is_plain_decimal(t) && self.is_exact_as_double(t, usage) => {
                     self.from_decimal(t, usage)
                 }
                 _ => Err(TYPE_MISMATCH),
             },
             KeyType::Date | KeyType::DateTime { .. } | KeyType::Timestamp { .. } => {
-                let d = std::str::from_utf8(s).ok().and_then(DateTime::parse);
+                let d = std::str::from_utf8(bytes).ok().and_then(DateTime::parse);
                 self.from_datetime(d.ok_or(Unroutable("it is not a date in the form YYYY-MM-DD"))?)
             }
             KeyType::Text { rule, chars, .. } => {
-                if !utf8 && !s.is_ascii() {
+                if !is_utf8 && !bytes.is_ascii() {
                     return Err(Unroutable("the connection's character set is not UTF-8"));
                 }
-                let text = std::str::from_utf8(s).map_err(|_| INVALID_UTF8)?;
+                let text = std::str::from_utf8(bytes).map_err(|_| INVALID_UTF8)?;
                 if usage == KeyUsage::Store && exceeds_length(text, *chars) {
                     return Err(TOO_LONG);
                 }
                 // Excess trailing spaces are truncated when the value is stored.
                 let end = text.char_indices().nth(*chars as usize).map(|(at, _)| at);
-                let stored_len = end.filter(|_| usage == KeyUsage::Store).unwrap_or(s.len());
-                let bytes = rule.canonical(&s[..stored_len]).map_err(Unroutable)?;
-                Ok(KeyValue::Bytes(bytes))
+                let stored_len = end
+                    .filter(|_| usage == KeyUsage::Store)
+                    .unwrap_or(bytes.len());
+                let canonical = rule.canonical(&bytes[..stored_len]).map_err(Unroutable)?;
+                Ok(KeyValue::Bytes(canonical))
             }
             KeyType::Bytes { len } => {
                 if !is_unconverted {
                     return Err(MAY_BE_CONVERTED);
                 }
-                if usage == KeyUsage::Store && s.len() > *len as usize {
+                if usage == KeyUsage::Store && bytes.len() > *len as usize {
                     return Err(TOO_LONG);
                 }
-                Ok(KeyValue::Bytes(s.to_vec()))
+                Ok(KeyValue::Bytes(bytes.to_vec()))
             }
-            KeyType::Binary { .. } if is_unconverted => self.from_hex(s.to_vec(), usage),
+            KeyType::Binary { .. } if is_unconverted => self.from_hex(bytes.to_vec(), usage),
             KeyType::Binary { .. } => Err(MAY_BE_CONVERTED),
-            KeyType::Uuid => uuid_text(s).ok_or(Unroutable("it is not a UUID in standard form")),
+            KeyType::Uuid => {
+                uuid_text(bytes).ok_or(Unroutable("it is not a UUID in standard form"))
+            }
         }
     }
 
@@ -280,13 +310,13 @@ impl KeyType {
     }
 
     /// Converts a floating-point number to a key value. Supports only integral values and numeric columns.
-    pub fn from_double(&self, d: f64, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
-        let whole = d.fract() == 0.0 && d.abs() < EXACT_DOUBLE as f64;
+    pub fn from_double(&self, number: f64, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
+        let whole = number.fract() == 0.0 && number.abs() < EXACT_DOUBLE as f64;
         match self {
             KeyType::Integer { .. } | KeyType::Decimal { .. }
                 if whole && self.is_exact_as_double("", usage) =>
             {
-                self.from_int(d as i128, usage)
+                self.from_int(number as i128, usage)
             }
             _ => Err(TYPE_MISMATCH),
         }
@@ -386,13 +416,13 @@ impl KeyType {
 const UUID_BYTES: usize = 16;
 
 /// Parses a UUID, with or without hyphens, into the form that servers print.
-fn uuid_text(s: &[u8]) -> Option<KeyValue> {
+fn uuid_text(text: &[u8]) -> Option<KeyValue> {
     const HYPHENS: [usize; 4] = [8, 13, 18, 23];
-    let digits: Vec<u8> = match s.len() {
-        36 if HYPHENS.iter().all(|at| s[*at] == b'-') => {
-            s.iter().copied().filter(|b| *b != b'-').collect()
+    let digits: Vec<u8> = match text.len() {
+        36 if HYPHENS.iter().all(|at| text[*at] == b'-') => {
+            text.iter().copied().filter(|b| *b != b'-').collect()
         }
-        32 => s.to_vec(),
+        32 => text.to_vec(),
         _ => return None,
     };
     if digits.len() != 2 * UUID_BYTES || !digits.iter().all(u8::is_ascii_hexdigit) {
@@ -428,8 +458,8 @@ fn without_zero_fraction(text: &str) -> &str {
     }
 }
 
-/// Returns true if `text` is a decimal as a server prints it: no leading zeros, a digit before the point, and no
-/// -0.
+/// Returns true if `text` is a decimal as a server prints it: no leading zeros, a digit before the point, and
+/// no -0.
 fn is_printed_decimal(text: &str) -> bool {
     let digits = text.strip_prefix('-').unwrap_or(text);
     let (whole, frac) = digits.split_once('.').unwrap_or((digits, "0"));
@@ -460,17 +490,17 @@ impl HashText {
 }
 
 /// Formats a DECIMAL key value, which is scaled to an integer.
-pub fn decimal_text(n: i128, scale: u8) -> String {
+pub fn decimal_text(scaled: i128, scale: u8) -> String {
     if scale == 0 {
-        return n.to_string();
+        return scaled.to_string();
     }
     let digits = format!(
         "{:0>width$}",
-        n.unsigned_abs(),
+        scaled.unsigned_abs(),
         width = usize::from(scale) + 1
     );
     let (whole, frac) = digits.split_at(digits.len() - usize::from(scale));
-    format!("{}{whole}.{frac}", if n < 0 { "-" } else { "" })
+    format!("{}{whole}.{frac}", if scaled < 0 { "-" } else { "" })
 }
 
 #[cfg(test)]

@@ -60,14 +60,14 @@ pub use job::{
     Job, JobId, JobKind, JobLease, JobOrigin, JobState, JobTransition, JobType, NewJob, NewJobKind,
     ShardProgress,
 };
-pub use key::{KeyType, KeyUsage, KeyValue, Unroutable};
+pub use key::{KeyEncoding, KeyType, KeyUsage, KeyValue, Unroutable};
 pub use model::{
     AutoIncrement, Catalog, Database, GroupId, KeyColumn, PendingRule, Placement, ShardId, Table,
     TableId, TableName, Tables,
 };
 pub use read_preference::ReadPreference;
 pub use record::TableRecord;
-pub use reshard::{NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
+pub use reshard::{CutoverSide, NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
 pub use shard::{Instance, InstanceId, InstanceState, PostgresServers, PostgresShard, Role, Shard};
 pub use state::{Change, ChangeResult, Proposal, State};
 pub use table_options::TableOptions;

@@ -58,6 +58,38 @@ pub struct TableMove {
     pub rebuild: Option<Rebuild>,
 }
 
+/// One of the two states of a table that a job changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CutoverSide {
+    /// Before the cutover, and after a rollback.
+    Before,
+    /// After the cutover.
+    After,
+}
+
+impl CutoverSide {
+    /// Returns the side that rows are copied to.
+    pub fn target(is_rollback: bool) -> Self {
+        if is_rollback {
+            Self::Before
+        } else {
+            Self::After
+        }
+    }
+
+    /// Returns the opposite side.
+    pub fn other(self) -> Self {
+        self.select(Self::After, Self::Before)
+    }
+
+    pub(crate) fn select<T>(self, before: T, after: T) -> T {
+        match self {
+            Self::Before => before,
+            Self::After => after,
+        }
+    }
+}
+
 impl TableMove {
     /// Builds the move of `table` to the placement `after`. `auto_increment` is the column whose values will
     /// come from the metadata service.
@@ -408,7 +440,7 @@ impl Catalog {
             }
             // An invalid placement must fail now, not during the cutover while statements are buffered.
             let mut trial = self.clone();
-            trial.place(t, true)?;
+            trial.place(t, CutoverSide::After)?;
         }
         self.last_id += 1;
         let reshard = Reshard {
@@ -425,53 +457,49 @@ impl Catalog {
     /// Returns the catalog as it would be after all the given moves.
     pub fn after_moves(&self, moved: &[TableMove]) -> Result<Catalog, Rejected> {
         let mut next = self.clone();
-        moved.iter().try_for_each(|m| next.place(m, true))?;
+        moved
+            .iter()
+            .try_for_each(|m| next.place(m, CutoverSide::After))?;
         Ok(next)
     }
 
-    /// Returns a table's placement after the cutover if `after` is true, else before it.
-    pub fn placement_of(&self, moved: &TableMove, after: bool) -> Result<Placement, Rejected> {
+    /// Returns a table's placement on one side of the cutover.
+    pub fn placement_of(
+        &self,
+        moved: &TableMove,
+        side: CutoverSide,
+    ) -> Result<Placement, Rejected> {
         let mut trial = self.clone();
-        trial.place(moved, after)?;
+        trial.place(moved, side)?;
         let table = trial.tables.get(&moved.name);
         let table = table
             .ok_or_else(|| Rejected::Invalid(format!("table {} does not exist", moved.name)))?;
         Ok(table.placement.clone())
     }
 
-    /// Applies a table's placement after the cutover if `after` is true, else the one before it.
-    fn place(&mut self, moved: &TableMove, after: bool) -> Result<(), Rejected> {
+    /// Applies a table's placement on one side of the cutover.
+    fn place(&mut self, moved: &TableMove, side: CutoverSide) -> Result<(), Rejected> {
         let known = self.tables.get(&moved.name);
         let known = known
             .ok_or_else(|| Rejected::Invalid(format!("table {} does not exist", moved.name)))?;
         let mut record = TableRecord::from(&**known);
-        record.placement = if after {
-            moved.after.clone()
-        } else {
-            moved.before.clone()
-        };
-        record.auto_increment = if after {
-            moved.auto_increment.clone()
-        } else {
-            moved.auto_increment_before.clone()
-        };
-        let options = if after {
-            &moved.options
-        } else {
-            &moved.options_before
-        };
+        record.placement = side.select(&moved.before, &moved.after).clone();
+        record.auto_increment = side
+            .select(&moved.auto_increment_before, &moved.auto_increment)
+            .clone();
+        let options = side.select(&moved.options_before, &moved.options);
         record.options = Arc::new(TableOptions {
             global_indexes: known.options.global_indexes.clone(),
             is_detached: known.options.is_detached,
             ..TableOptions::clone(options)
         });
         if let Some(translation) = &moved.translation {
-            record.definition = translation.definition(after).clone();
+            record.definition = translation.definition(side).clone();
         }
         if let Some(c) = moved.conversion() {
-            record.definition = if after { &c.after } else { &c.before }.clone();
+            record.definition = side.select(&c.before, &c.after).clone();
         }
-        moved.foreign_keys.apply(known, &mut record, after);
+        moved.foreign_keys.apply(known, &mut record, side);
         self.put_record(record)
     }
 

@@ -49,7 +49,7 @@ impl State {
                 servers.hosts = vec![(host.clone(), port)];
                 servers.is_synchronous = false;
             });
-            *shard = Shard::new(*id, &shard.name, shard.primary().id, (&host, port));
+            *shard = Shard::new(*id, &shard.name, shard.primary().id, &host, port);
             shard.disabled = disabled;
             shard.term = term;
             shard.postgres = postgres;

@@ -5,7 +5,7 @@ mod overrides;
 use overrides::is_override;
 pub use overrides::{FROM_FILE, OVERRIDES};
 
-use crate::dml_audit::is_valid_list;
+use crate::dml_audit::{is_table_list, is_user_list};
 use crate::{Catalog, Rejected};
 
 /// The type and valid values of a setting.
@@ -228,8 +228,8 @@ impl Setting {
                 (fits, "an integer from ")
             }
             SettingKind::Choice(values) => (values.contains(&value), ""),
-            SettingKind::Users => (is_valid_list(value, false), ""),
-            SettingKind::Tables => (is_valid_list(value, true), ""),
+            SettingKind::Users => (is_user_list(value), ""),
+            SettingKind::Tables => (is_table_list(value), ""),
         };
         if fits {
             return Ok(());

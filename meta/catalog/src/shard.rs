@@ -186,7 +186,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Shard {
     /// Builds a shard that has only a primary.
-    pub fn new(id: ShardId, name: &str, primary: InstanceId, (host, port): (&str, u16)) -> Shard {
+    pub fn new(id: ShardId, name: &str, primary: InstanceId, host: &str, port: u16) -> Shard {
         let primary = Instance {
             id: primary,
             name: format!("{name}-1"),

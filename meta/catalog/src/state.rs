@@ -7,7 +7,7 @@ use crate::command::{Command, Rejected};
 use crate::incarnation::is_none;
 pub use crate::incarnation::{Fence, Incarnation, Registration};
 use crate::job::{Effect, JobId};
-use crate::job_history::JobHistory;
+use crate::job_history::{AppliedCommand, JobHistory};
 use crate::model::{Catalog, TableId};
 use crate::record::TableRecord;
 use crate::replication::CopyProgress;
@@ -268,7 +268,7 @@ impl State {
 
     fn change(&mut self, change: &Change, who: &str, at_ms: u64) -> Result<ChangeResult, Rejected> {
         match change {
-            Change::Catalog(command) => self.change_catalog(command, (who, at_ms))?,
+            Change::Catalog(command) => self.change_catalog(command, who, at_ms)?,
             Change::LeaseIds {
                 table,
                 at_least,
@@ -295,7 +295,7 @@ impl State {
                 let name = table.name.clone();
                 let job = *job;
                 let effect = Effect::PutTable(table.clone());
-                self.change_catalog(&Command::FinishJob { job, effect }, (who, at_ms))?;
+                self.change_catalog(&Command::FinishJob { job, effect }, who, at_ms)?;
                 if let (Some(next), Some(imported)) = (next, self.catalog.tables.get(&name)) {
                     self.sequences.insert(imported.id.0, *next);
                 }
@@ -320,7 +320,7 @@ impl State {
         })
     }
 
-    fn change_catalog(&mut self, command: &Command, by: (&str, u64)) -> Result<(), Rejected> {
+    fn change_catalog(&mut self, command: &Command, who: &str, at_ms: u64) -> Result<(), Rejected> {
         if let Some(owner) = command.replaced_owner()
             && self.incarnations.contains_key(&owner)
         {
@@ -329,11 +329,17 @@ impl State {
         }
         let next = self.catalog.apply(command)?;
         let history = &mut self.job_history;
-        let catalogs = (&self.catalog, &next);
-        history.record_jobs(catalogs, command.finishes_job(), by);
-        history.record_reshards(catalogs, &self.reshards, by);
-        history.record_provisioning(catalogs, by);
-        history.record_backups(catalogs, command, by);
+        let change = AppliedCommand {
+            command,
+            before: &self.catalog,
+            now: &next,
+            who,
+            at_ms,
+        };
+        history.record_jobs(&change);
+        history.record_reshards(&change, &self.reshards);
+        history.record_provisioning(&change);
+        history.record_backups(&change);
         self.provisioning.retain(|job, _| next.has_copy_job(*job));
         self.catalog = next;
         Ok(())

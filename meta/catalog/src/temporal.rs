@@ -19,26 +19,31 @@ pub struct DateTime {
 }
 
 impl DateTime {
-    /// Builds a value from its parts. Returns `None` for an invalid date or time.
-    pub fn new(date: (u16, u8, u8), time: (u8, u8, u8), micros: u32) -> Option<Self> {
-        let (y, m, d) = date;
-        let leap = y % 4 == 0 && (y % 100 != 0 || y % 400 == 0);
-        let days = match m {
+    /// Returns the start of a day, or `None` for an invalid date.
+    pub fn midnight(year: u16, month: u8, day: u8) -> Option<Self> {
+        let is_leap =
+            year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
+        let days = match month {
             1 | 3 | 5 | 7 | 8 | 10 | 12 => 31,
             4 | 6 | 9 | 11 => 30,
-            2 => 28 + u8::from(leap),
+            2 => 28 + u8::from(is_leap),
             _ => return None,
         };
-        let valid = (1000..=9999).contains(&y) && (1..=days).contains(&d);
-        let (h, min, s) = time;
-        if !valid || h > 23 || min > 59 || s > 59 || micros > 999_999 {
+        let is_valid = (1000..=9999).contains(&year) && (1..=days).contains(&day);
+        is_valid.then_some(Self {
+            date: (year, month, day),
+            micros: 0,
+        })
+    }
+
+    /// Returns this day at another time, or `None` for an invalid time.
+    pub fn with_time(self, hour: u8, minute: u8, second: u8, micros: u32) -> Option<Self> {
+        if hour > 23 || minute > 59 || second > 59 || micros > 999_999 {
             return None;
         }
-        let seconds = u64::from(h) * 3600 + u64::from(min) * 60 + u64::from(s);
-        Some(Self {
-            date,
-            micros: seconds * 1_000_000 + u64::from(micros),
-        })
+        let seconds = u64::from(hour) * 3600 + u64::from(minute) * 60 + u64::from(second);
+        let micros = seconds * 1_000_000 + u64::from(micros);
+        Some(Self { micros, ..self })
     }
 
     /// Parses `Y-M-D` or `Y-M-D H:M:S[.f]` strictly: a four-digit year, one or two digits for the other
@@ -52,9 +57,9 @@ impl DateTime {
         if year.len() != 4 {
             return None;
         }
-        let date = (year.parse().ok()?, short(month)?, short(day)?);
+        let date = Self::midnight(year.parse().ok()?, short(month)?, short(day)?)?;
         let Some(time) = time else {
-            return Self::new(date, (0, 0, 0), 0);
+            return Some(date);
         };
         let (time, fraction) = match time.split_once('.') {
             Some((time, fraction)) => (time, Some(fraction)),
@@ -68,7 +73,7 @@ impl DateTime {
             }
             micros = digits.parse::<u32>().ok()? * 10u32.pow(6 - digits.len() as u32);
         }
-        Self::new(date, (short(hour)?, short(minute)?, short(second)?), micros)
+        date.with_time(short(hour)?, short(minute)?, short(second)?, micros)
     }
 
     /// Returns the microseconds since 1970-01-01 00:00:00.
@@ -92,7 +97,7 @@ impl DateTime {
         let d = day - (153 * month + 2) / 5 + 1;
         let m = (month + 2) % 12 + 1;
         let y = u16::try_from(era * 400 + year + i64::from(m < 3)).ok()?;
-        let midnight = Self::new((y, m as u8, d as u8), (0, 0, 0), 0)?;
+        let midnight = Self::midnight(y, m as u8, d as u8)?;
         let micros = micros.rem_euclid(DAY_MICROS) as u64;
         Some(Self { micros, ..midnight })
     }
@@ -104,7 +109,7 @@ impl DateTime {
         let y = u16::try_from(months.div_euclid(12)).ok()?;
         let m = months.rem_euclid(12) as u8 + 1;
         let mut days = (d.min(28)..=d).rev();
-        let Self { date, .. } = days.find_map(|d| Self::new((y, m, d), (0, 0, 0), 0))?;
+        let Self { date, .. } = days.find_map(|d| Self::midnight(y, m, d))?;
         Some(Self { date, ..self })
     }
 

@@ -11,6 +11,15 @@ use std::time::Duration;
 /// Connect timeout between nodes and proxies; short, so that they soon try another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_000);
 
+/// Whether a node that is not the leader may forward a request to the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Forwarding {
+    /// The node forwards the request.
+    Allowed,
+    /// The node does not, usually because the request has been forwarded already.
+    Forbidden,
+}
+
 /// An HTTP client that can send requests to any node.
 #[derive(Clone)]
 pub struct Http {
@@ -190,16 +199,19 @@ impl Http {
         self.send(at, request, timeout).await
     }
 
-    /// Submits a proposal to a metadata node. A `forwarded` proposal is not forwarded again.
+    /// Submits a proposal to a metadata node.
     pub async fn submit(
         &self,
         at: &str,
         proposal: &Proposal,
-        forwarded: bool,
+        forwarding: Forwarding,
         timeout: Duration,
     ) -> Result<ChangeResult, HttpError> {
         let format = proposal.change.format();
-        let query = if forwarded { "?forwarded=1" } else { "" };
+        let query = match forwarding {
+            Forwarding::Allowed => "",
+            Forwarding::Forbidden => "?forwarded=1",
+        };
         let url = self.url(at, &(submit_path(format) + query));
         let request = self.client.post(url).json(proposal);
         let (status, body) = self.exchange(at, request, timeout).await?;

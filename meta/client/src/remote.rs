@@ -2,7 +2,7 @@
 //! polling, renews the proxy's lease, and sends changes to any node that responds.
 
 use crate::cache;
-use crate::http::{Http, HttpError};
+use crate::http::{Forwarding, Http, HttpError};
 use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
 use crate::{BoxFuture, ClusterView, Heartbeats, MemberChange, MetaError, MetaService, ProxyView};
@@ -336,7 +336,10 @@ impl RemoteMeta {
         let p = proposal(who, change, epoch)?;
         let http = &self.0.http;
         let p = &p;
-        let post = |at: String| async move { http.submit(&at, p, false, ATTEMPT_TIMEOUT).await };
+        let post = |at: String| async move {
+            http.submit(&at, p, Forwarding::Allowed, ATTEMPT_TIMEOUT)
+                .await
+        };
         accepted(self.call(CALL_TIMEOUT, post).await?)
     }
 

@@ -1,15 +1,18 @@
 //! Raft membership: listing, adding, promoting and removing nodes.
 
 use super::{ATTEMPT_TIMEOUT, MEMBERSHIP_TIMEOUT, MetaNode};
+use meta_client::http::Forwarding;
 use meta_client::{ClusterView, MemberChange, MemberRole, MetaError};
 use openraft::{BasicNode, ChangeMembers};
 use std::collections::BTreeSet;
 
 impl MetaNode {
     /// Returns the leader's view of the cluster, or this node's if the leader does not respond.
-    pub(crate) async fn cluster_view(&self, forward: bool) -> ClusterView {
+    pub(crate) async fn cluster_view(&self, forwarding: Forwarding) -> ClusterView {
         let own = self.view();
-        let leader = own.leader.filter(|l| *l != self.0.id && forward);
+        let leader = own
+            .leader
+            .filter(|l| *l != self.0.id && forwarding == Forwarding::Allowed);
         let at = leader.and_then(|l| own.members.iter().find(|m| m.id == l));
         let (Some(at), Some(http)) = (at, &self.0.http) else {
             return own;
@@ -83,18 +86,18 @@ impl MetaNode {
             .map_err(late)?
     }
 
-    /// Changes the membership, forwarding the request to the leader if `forward` is true.
+    /// Changes the membership, forwarding the request to the leader if that is allowed.
     pub async fn members(
         &self,
         change: MemberChange,
-        forward: bool,
+        forwarding: Forwarding,
     ) -> Result<ClusterView, MetaError> {
         match self.leader().await? {
             None => {
                 self.apply_member_change(&change).await?;
                 Ok(self.view())
             }
-            Some(address) if forward => {
+            Some(address) if forwarding == Forwarding::Allowed => {
                 let path = "/v1/members?forwarded=1";
                 Ok(self
                     .http()?

@@ -134,9 +134,7 @@ fn key(sample: &str, table: &Table) -> Option<Vec<KeyValue>> {
         ("NULL", _) => Some(KeyValue::Null),
         (_, Ok(n)) => column.kind.from_int(n, KeyUsage::Store).ok(),
         _ => {
-            let as_text = column
-                .kind
-                .from_text(text.as_bytes(), true, KeyUsage::Store);
+            let as_text = column.kind.from_text(text.as_bytes(), KeyUsage::Store);
             as_text
                 .or_else(|_| column.kind.from_decimal(text, KeyUsage::Store))
                 .ok()

@@ -51,11 +51,11 @@ impl RowShape<'_> {
         cells.take_one()
     }
 
-    /// Appends the row truncated to its first `n` cells, which removes trailing hidden columns.
-    pub fn put_first(&self, row: &[u8], n: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
+    /// Appends the row truncated to its first `count` cells, which removes trailing hidden columns.
+    pub fn put_first(&self, row: &[u8], count: usize, out: &mut Vec<u8>) -> Result<(), Malformed> {
         let mut cells = self.cells(row)?;
         let start = cells.reader.position();
-        for _ in 0..n {
+        for _ in 0..count {
             cells.skip_one()?;
         }
         let end = cells.reader.position();
@@ -64,11 +64,11 @@ impl RowShape<'_> {
             return Ok(());
         }
         out.push(0);
-        let bitmap_len = bitmap_bytes(n);
+        let bitmap_len = bitmap_bytes(count);
         let bitmap = row.get(1..1 + bitmap_len).ok_or(Malformed("null bitmap"))?;
         out.extend_from_slice(bitmap);
         // Clear the bits of the removed columns.
-        if let (Some(last), used @ 1..) = (out.last_mut(), (n + 2) % 8) {
+        if let (Some(last), used @ 1..) = (out.last_mut(), (count + 2) % 8) {
             *last &= (1 << used) - 1;
         }
         out.extend_from_slice(&row[start..end]);
@@ -176,7 +176,7 @@ mod tests {
 
     fn set() -> ResultSet {
         let mut set = ResultSet::with_text_columns(&["a", "n", "b"]);
-        set.columns[1] = ResultColumn::number("n", false);
+        set.columns[1] = ResultColumn::number("n");
         set.row(["first", "77", "last"]);
         set.rows.push(vec![None, Some("-1".into()), None]);
         set

@@ -84,9 +84,16 @@ impl ResultColumn {
         }
     }
 
-    /// A BIGINT column (BIGINT UNSIGNED if `unsigned`).
-    pub fn number(name: &str, unsigned: bool) -> Self {
-        let flags = 0x80 | 0x01 | if unsigned { 0x20 } else { 0 };
+    /// A BIGINT UNSIGNED column.
+    pub fn unsigned_number(name: &str) -> Self {
+        let mut column = Self::number(name);
+        column.flags |= 0x20;
+        column
+    }
+
+    /// A BIGINT column.
+    pub fn number(name: &str) -> Self {
+        let flags = 0x80 | 0x01;
         Self {
             collation: 63,
             length: 21,

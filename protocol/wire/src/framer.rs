@@ -54,14 +54,10 @@ impl Definitions {
     }
 
     /// The state after one more packet.
-    fn without_one(mut self, eof: bool, deprecate_eof: bool) -> Result<Self, Malformed> {
+    fn without_one(mut self, deprecate_eof: bool) -> Self {
         if self.eof_due {
             self.eof_due = false;
-            return if eof {
-                Ok(self)
-            } else {
-                Err(Malformed("missing EOF after definitions"))
-            };
+            return self;
         }
         let list = match self.params {
             0 => &mut self.columns,
@@ -69,7 +65,7 @@ impl Definitions {
         };
         *list = list.saturating_sub(1);
         self.eof_due = *list == 0 && !deprecate_eof;
-        Ok(self)
+        self
     }
 }
 
@@ -299,7 +295,10 @@ impl Framer {
             State::FieldList => None,
             State::PrepareFirst => Some(Control::PrepareOk),
             State::PrepareDefs(left) => {
-                self.state = match left.without_one(eof, self.deprecate_eof)? {
+                if left.eof_due && !eof {
+                    return Err(Malformed("missing EOF after definitions"));
+                }
+                self.state = match left.without_one(self.deprecate_eof) {
                     left if left.is_none() => State::Done,
                     left => State::PrepareDefs(left),
                 };
@@ -359,7 +358,7 @@ impl Framer {
                 self.state = self.after(self.status);
             }
             Control::Ok | Control::RowsEnd => {
-                let ok = OkPacket::decode(payload, true)?;
+                let ok = OkPacket::decode(payload)?;
                 self.warnings = ok.warnings;
                 self.status = ok.status;
                 self.state = self.after(ok.status);

@@ -109,20 +109,20 @@ impl<'a> Reader<'a> {
 }
 
 /// Appends a length-encoded integer.
-pub(crate) fn put_lenenc(out: &mut Vec<u8>, n: u64) {
-    match n {
-        0..=0xfa => out.push(n as u8),
+pub(crate) fn put_lenenc(out: &mut Vec<u8>, value: u64) {
+    match value {
+        0..=0xfa => out.push(value as u8),
         0xfb..=0xffff => {
             out.push(0xfc);
-            out.extend_from_slice(&(n as u16).to_le_bytes());
+            out.extend_from_slice(&(value as u16).to_le_bytes());
         }
         0x1_0000..=0xff_ffff => {
             out.push(0xfd);
-            out.extend_from_slice(&(n as u32).to_le_bytes()[..3]);
+            out.extend_from_slice(&(value as u32).to_le_bytes()[..3]);
         }
         _ => {
             out.push(0xfe);
-            out.extend_from_slice(&n.to_le_bytes());
+            out.extend_from_slice(&value.to_le_bytes());
         }
     }
 }

@@ -23,34 +23,41 @@ pub struct OkPacket {
 }
 
 impl OkPacket {
-    /// Decodes a payload; `session_track` is true if CLIENT_SESSION_TRACK was negotiated.
-    pub fn decode(payload: &[u8], session_track: bool) -> Result<Self, Malformed> {
-        let mut r = Reader::new(payload);
-        r.u8("OK header")?;
-        let affected_rows = r.lenenc("affected rows")?;
-        let last_insert_id = r.lenenc("last insert id")?;
-        let status = r.u16("status")?;
-        let warnings = r.u16("warnings")?;
-        let mut out = Self {
-            affected_rows,
-            last_insert_id,
-            status,
-            warnings,
-            ..Default::default()
-        };
-        if session_track && !r.is_empty() {
-            out.info = r.lenenc_bytes("info")?.to_vec();
-            if status & SERVER_SESSION_STATE_CHANGED != 0 && !r.is_empty() {
-                out.session_state = r.lenenc_bytes("session state")?.to_vec();
-            }
-        } else {
-            // MariaDB length-prefixes the info even without session tracking.
-            out.info = match r.lenenc_bytes("info") {
-                Ok(info) if r.is_empty() => info.to_vec(),
-                _ => Vec::new(),
-            };
+    /// Decodes a payload of a connection with CLIENT_SESSION_TRACK.
+    pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(payload);
+        let mut ok = Self::read_head(&mut reader)?;
+        if !reader.is_empty() {
+            ok.info = reader.lenenc_bytes("info")?.to_vec();
         }
-        Ok(out)
+        if ok.status & SERVER_SESSION_STATE_CHANGED != 0 && !reader.is_empty() {
+            ok.session_state = reader.lenenc_bytes("session state")?.to_vec();
+        }
+        Ok(ok)
+    }
+
+    /// Decodes a payload of a connection without CLIENT_SESSION_TRACK.
+    pub fn decode_untracked(payload: &[u8]) -> Result<Self, Malformed> {
+        let mut reader = Reader::new(payload);
+        let mut ok = Self::read_head(&mut reader)?;
+        // MariaDB length-prefixes the info even without session tracking.
+        if let Ok(info) = reader.lenenc_bytes("info")
+            && reader.is_empty()
+        {
+            ok.info = info.to_vec();
+        }
+        Ok(ok)
+    }
+
+    fn read_head(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
+        reader.u8("OK header")?;
+        Ok(Self {
+            affected_rows: reader.lenenc("affected rows")?,
+            last_insert_id: reader.lenenc("last insert id")?,
+            status: reader.u16("status")?,
+            warnings: reader.u16("warnings")?,
+            ..Default::default()
+        })
     }
 
     /// Appends the payload with `header` 0x00 or 0xfe, for a client with these capabilities.
@@ -169,19 +176,19 @@ mod tests {
         };
         let mut out = Vec::new();
         ok.encode(&mut out, 0, 0);
-        assert_eq!(OkPacket::decode(&out, false), Ok(ok.clone()));
+        assert_eq!(OkPacket::decode_untracked(&out), Ok(ok.clone()));
         crate::session_state::put_database(&mut ok.session_state, b"shop");
         ok.status |= SERVER_SESSION_STATE_CHANGED;
         out.clear();
         ok.encode(&mut out, 0, CLIENT_SESSION_TRACK);
-        assert_eq!(OkPacket::decode(&out, true), Ok(ok));
+        assert_eq!(OkPacket::decode(&out), Ok(ok));
     }
 
     #[test]
     fn captured_mariadb_ok() {
         // MariaDB 10.11, UPDATE of one row: the info has a length byte.
         let bytes = b"\x00\x01\x00\x02\x00\x00\x00\x28Rows matched: 1  Changed: 1  Warnings: 0";
-        let ok = OkPacket::decode(bytes, false).unwrap();
+        let ok = OkPacket::decode_untracked(bytes).unwrap();
         assert_eq!((ok.affected_rows, ok.status), (1, 2));
         assert_eq!(ok.info, b"Rows matched: 1  Changed: 1  Warnings: 0");
     }

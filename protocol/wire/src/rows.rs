@@ -163,9 +163,7 @@ impl RowReader {
         match first {
             0x00 => {
                 self.state = State::Done;
-                Ok(Packet::RowEvent(RowEvent::Ok(OkPacket::decode(
-                    payload, true,
-                )?)))
+                Ok(Packet::RowEvent(RowEvent::Ok(OkPacket::decode(payload)?)))
             }
             0xfb => Err(Malformed("unexpected LOCAL INFILE request")),
             _ => {
@@ -190,7 +188,7 @@ impl RowReader {
         let (warnings, status) = match payload.len() {
             5 => decode_eof(payload)?,
             _ => {
-                let ok = OkPacket::decode(payload, true)?;
+                let ok = OkPacket::decode(payload)?;
                 (ok.warnings, ok.status)
             }
         };

@@ -35,30 +35,23 @@ pub enum ParamValue<'a> {
     Time,
 }
 
-/// Reads one value of wire type `kind` (low byte; bit 15 of the type is `unsigned`).
+/// Reads one value of `wire_type`: a column type and a byte of flags, whose top bit means unsigned.
 pub fn read_param<'a>(
     reader: &mut Reader<'a>,
-    kind: u8,
-    unsigned: bool,
+    wire_type: [u8; 2],
 ) -> Result<ParamValue<'a>, Malformed> {
+    let [kind, flags] = wire_type;
+    let is_unsigned = flags & 0x80 != 0;
     Ok(match kind {
         t::NULL => ParamValue::Null,
-        t::TINY => {
-            let b = reader.u8("tiny")?;
-            int(unsigned, i64::from(b as i8), u64::from(b))
-        }
-        t::SHORT => {
-            let v = reader.u16("short")?;
-            int(unsigned, i64::from(v as i16), u64::from(v))
-        }
-        t::LONG => {
-            let v = reader.u32("long")?;
-            int(unsigned, i64::from(v as i32), u64::from(v))
-        }
-        t::LONGLONG => {
-            let v = reader.u64("longlong")?;
-            int(unsigned, v as i64, v)
-        }
+        t::TINY if is_unsigned => ParamValue::UInt(reader.u8("tiny")?.into()),
+        t::TINY => ParamValue::Int(reader.u8("tiny")?.cast_signed().into()),
+        t::SHORT if is_unsigned => ParamValue::UInt(reader.u16("short")?.into()),
+        t::SHORT => ParamValue::Int(reader.u16("short")?.cast_signed().into()),
+        t::LONG if is_unsigned => ParamValue::UInt(reader.u32("long")?.into()),
+        t::LONG => ParamValue::Int(reader.u32("long")?.cast_signed().into()),
+        t::LONGLONG if is_unsigned => ParamValue::UInt(reader.u64("longlong")?),
+        t::LONGLONG => ParamValue::Int(reader.u64("longlong")?.cast_signed()),
         t::FLOAT => ParamValue::Double(f64::from(f32::from_bits(reader.u32("float")?))),
         t::DOUBLE => ParamValue::Double(f64::from_bits(reader.u64("double")?)),
         t::DATE | t::DATETIME | t::TIMESTAMP => date_time(reader, kind)?,
@@ -82,29 +75,25 @@ pub fn read_param<'a>(
     })
 }
 
-fn int(unsigned: bool, s: i64, u: u64) -> ParamValue<'static> {
-    if unsigned {
-        ParamValue::UInt(u)
-    } else {
-        ParamValue::Int(s)
-    }
-}
-
 fn date_time(reader: &mut Reader<'_>, kind: u8) -> Result<ParamValue<'static>, Malformed> {
-    let n = reader.u8("date length")?;
-    let mut d = Reader::new(reader.bytes(n.into(), "date")?);
+    let length = reader.u8("date length")?;
+    let mut fields = Reader::new(reader.bytes(length.into(), "date")?);
     let mut parts = (0, 0, 0, 0, 0, 0);
     let mut micros = 0;
-    if n >= 4 {
-        (parts.0, parts.1, parts.2) = (d.u16("year")?, d.u8("month")?, d.u8("day")?);
+    if length >= 4 {
+        parts.0 = fields.u16("year")?;
+        parts.1 = fields.u8("month")?;
+        parts.2 = fields.u8("day")?;
     }
-    if n >= 7 {
-        (parts.3, parts.4, parts.5) = (d.u8("hour")?, d.u8("minute")?, d.u8("second")?);
+    if length >= 7 {
+        parts.3 = fields.u8("hour")?;
+        parts.4 = fields.u8("minute")?;
+        parts.5 = fields.u8("second")?;
     }
-    if n >= 11 {
-        micros = d.u32("micros")?;
+    if length >= 11 {
+        micros = fields.u32("micros")?;
     }
-    if !matches!(n, 0 | 4 | 7 | 11) {
+    if !matches!(length, 0 | 4 | 7 | 11) {
         return Err(Malformed("date length"));
     }
     // Servers ignore a time that is sent with a DATE.
@@ -123,39 +112,42 @@ fn date_time(reader: &mut Reader<'_>, kind: u8) -> Result<ParamValue<'static>, M
 mod tests {
     use super::*;
 
-    fn read(kind: u8, unsigned: bool, bytes: &[u8]) -> Result<ParamValue<'_>, Malformed> {
-        read_param(&mut Reader::new(bytes), kind, unsigned)
+    const SIGNED: u8 = 0;
+    const UNSIGNED: u8 = 0x80;
+
+    fn read(kind: u8, flags: u8, bytes: &[u8]) -> Result<ParamValue<'_>, Malformed> {
+        read_param(&mut Reader::new(bytes), [kind, flags])
     }
 
     #[test]
     fn numbers_keep_their_sign() {
-        assert_eq!(read(t::TINY, false, &[0xff]), Ok(ParamValue::Int(-1)));
-        assert_eq!(read(t::TINY, true, &[0xff]), Ok(ParamValue::UInt(255)));
+        assert_eq!(read(t::TINY, SIGNED, &[0xff]), Ok(ParamValue::Int(-1)));
+        assert_eq!(read(t::TINY, UNSIGNED, &[0xff]), Ok(ParamValue::UInt(255)));
         assert_eq!(
-            read(t::LONGLONG, true, &[0xff; 8]),
+            read(t::LONGLONG, UNSIGNED, &[0xff; 8]),
             Ok(ParamValue::UInt(u64::MAX))
         );
-        assert!(read(t::LONG, false, &[1, 2]).is_err());
+        assert!(read(t::LONG, SIGNED, &[1, 2]).is_err());
     }
 
     #[test]
     fn dates_and_strings() {
-        let d = read(t::DATETIME, false, &[7, 0xea, 7, 1, 2, 3, 4, 5]).unwrap();
+        let d = read(t::DATETIME, SIGNED, &[7, 0xea, 7, 1, 2, 3, 4, 5]).unwrap();
         let want = ParamValue::DateTime {
             parts: (2026, 1, 2, 3, 4, 5),
             micros: 0,
             date_only: false,
         };
         assert_eq!(d, want);
-        assert!(read(t::DATETIME, false, &[5, 1, 1, 1, 1, 1]).is_err());
+        assert!(read(t::DATETIME, SIGNED, &[5, 1, 1, 1, 1, 1]).is_err());
         assert_eq!(
-            read(t::VAR_STRING, false, b"\x02ab"),
+            read(t::VAR_STRING, SIGNED, b"\x02ab"),
             Ok(ParamValue::Bytes(b"ab"))
         );
-        assert!(read(t::VAR_STRING, false, b"\x05ab").is_err());
+        assert!(read(t::VAR_STRING, SIGNED, b"\x05ab").is_err());
         // Servers read these types differently than they write them.
         for kind in [0x20, t::INT24, t::YEAR, t::BIT, t::GEOMETRY] {
-            assert!(read(kind, false, b"\x02ab12345").is_err());
+            assert!(read(kind, SIGNED, b"\x02ab12345").is_err());
         }
     }
 }

@@ -69,7 +69,7 @@ pub(crate) async fn refetch_warnings(session: &mut Session) -> Result<(), ExecEr
 fn count_column(name: &str) -> ResultColumn {
     ResultColumn {
         flags: UNSIGNED | BINARY,
-        ..ResultColumn::number(name, false)
+        ..ResultColumn::number(name)
     }
 }
 
@@ -114,7 +114,7 @@ fn rows(
             if diagnostics.unfetched > 0 {
                 return Err(ReadError::WarningsUnavailable.into());
             }
-            let mut code = ResultColumn::number("Code", true);
+            let mut code = ResultColumn::unsigned_number("Code");
             code.length = 4;
             code.kind = wire::column::column_type::LONG;
             let text = |name, chars| ResultColumn {

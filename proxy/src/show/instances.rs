@@ -19,7 +19,7 @@ pub(crate) fn rows(worker: &Worker) -> ResultSet {
         "Error",
     ];
     let mut set = ResultSet::with_text_columns(&names);
-    set.columns[4] = ResultColumn::number("Port", true);
+    set.columns[4] = ResultColumn::unsigned_number("Port");
     let shared = &worker.shared;
     let catalog = worker.catalog();
     for shard in catalog.shards.values() {

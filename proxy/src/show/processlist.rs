@@ -27,8 +27,8 @@ fn rows(asked: &PeerReplies<Vec<SessionView>>, full: bool) -> ResultSet {
         "Id", "User", "Host", "db", "Command", "Time", "State", "Info",
     ];
     let mut set = ResultSet::with_text_columns(&names);
-    set.columns[0] = ResultColumn::number("Id", false);
-    set.columns[5] = ResultColumn::number("Time", false);
+    set.columns[0] = ResultColumn::number("Id");
+    set.columns[5] = ResultColumn::number("Time");
     for h in &asked.per_proxy {
         match &h.result {
             Ok(sessions) => set.rows.extend(sessions.iter().map(|s| row(s, full))),

@@ -63,7 +63,7 @@ fn rows(replies: &PeerReplies<Vec<SessionView>>) -> ResultSet {
         "Progress",
     ];
     let mut set = ResultSet::with_text_columns(&names);
-    set.columns[1] = ResultColumn::number("Id", false);
+    set.columns[1] = ResultColumn::number("Id");
     for h in &replies.per_proxy {
         match &h.result {
             Ok(sessions) => sessions.iter().for_each(|s| set.row(row(&h.proxy.name, s))),

@@ -18,7 +18,7 @@ pub(crate) fn rows(worker: &Worker) -> ResultSet {
         "Waiting",
     ];
     let mut set = ResultSet::with_text_columns(&names);
-    set.columns[2] = ResultColumn::number("Port", true);
+    set.columns[2] = ResultColumn::unsigned_number("Port");
     let counts = worker.pool_counts();
     let handles = worker.shared.shards();
     for shard in worker.catalog().shards.values() {

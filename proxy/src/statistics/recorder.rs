@@ -157,11 +157,7 @@ impl Recorder {
         }
         self.add_partitions(running, measurement);
         if let Some(totals) = self.shared.totals.get(self.worker) {
-            totals.add(
-                measurement.total_us,
-                measurement.error.is_some(),
-                measurement.is_slow,
-            );
+            totals.add(measurement);
         }
         let mut digests = self.digests.borrow_mut();
         match running.digest.as_ref() {

@@ -1,5 +1,6 @@
 //! Row fingerprints: the SQL expressions that verification compares, within one engine and across engines.
 
+use catalog::CutoverSide;
 use catalog::definition::{Column, TableDefinition, UniqueKey};
 use catalog::external_server::Translation;
 use catalog::reshard::TableMove;
@@ -58,7 +59,7 @@ impl CrossEngine {
         }
         let next = self
             .translation
-            .definition(!self.is_rollback)
+            .definition(CutoverSide::target(self.is_rollback))
             .column(&column.name);
         if column.base_type() != "json" && next.is_some_and(|n| n.base_type() == "json") {
             // MySQL stores the parsed document rather than its text, as it would have for the original

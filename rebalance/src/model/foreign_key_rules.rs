@@ -5,7 +5,7 @@ use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
 use catalog::definition::{Action, ForeignKey};
 use catalog::reshard::TableMove;
-use catalog::{Catalog, Placement, SameName, ShardId, TableName};
+use catalog::{Catalog, CutoverSide, Placement, SameName, ShardId, TableName};
 use std::mem::discriminant;
 
 /// A table that stays in place on a shard, but has other foreign keys after the cutover.
@@ -41,11 +41,15 @@ pub(crate) fn staying_children(
                 .iter()
                 .any(|t| t.id == table.id && t.holders.contains(s))
         });
-        out.extend(shards.into_iter().map(|shard| StayingChild {
-            shard,
-            name: moved.name.clone(),
-            serving: serving.clone(),
-            target: moved.foreign_keys.enforced(serving, !is_rollback),
+        out.extend(shards.into_iter().map(|shard| {
+            StayingChild {
+                shard,
+                name: moved.name.clone(),
+                serving: serving.clone(),
+                target: moved
+                    .foreign_keys
+                    .enforced(serving, CutoverSide::target(is_rollback)),
+            }
         }));
     }
     out

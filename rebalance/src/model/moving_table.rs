@@ -10,7 +10,7 @@ use crate::model::table_names::{Layout, quoted};
 use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
 use catalog::reshard::TableMove;
-use catalog::{Catalog, JobId, Placement, SameName, ShardId, TableId, TableName};
+use catalog::{Catalog, CutoverSide, JobId, Placement, SameName, ShardId, TableId, TableName};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
@@ -156,12 +156,13 @@ pub(crate) fn moving_table(
     let table = table.ok_or_else(|| format!("there is no table {name}"))?;
     let of = |e: String| format!("{name}: {e}");
     let is_rollback = serving == Layout::New;
-    let placement = |after| {
-        let placement = catalog.placement_of(moved, after);
+    let target = CutoverSide::target(is_rollback);
+    let placement = |side| {
+        let placement = catalog.placement_of(moved, side);
         placement.map_err(|e| of(e.to_string()))
     };
-    let from = placement(is_rollback)?;
-    let to = placement(!is_rollback)?;
+    let from = placement(target.other())?;
+    let to = placement(target)?;
     let cross_engine = CrossEngine::of(moved, is_rollback);
     let all = copied_on(catalog, moved, &from, &to);
     let holders_now = holders(catalog, &from, &all);
@@ -196,7 +197,7 @@ pub(crate) fn moving_table(
         conversion: None,
         sharding_columns: sharding_columns(&to, &stored).map_err(of)?,
         foreign_keys: definition.foreign_keys.clone(),
-        target_keys: foreign_key_changes.enforced(&definition.foreign_keys, !is_rollback),
+        target_keys: foreign_key_changes.enforced(&definition.foreign_keys, target),
         foreign_key_changes,
         triggers: definition.triggers.clone(),
         cascades: Vec::new(),

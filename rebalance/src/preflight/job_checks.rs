@@ -15,7 +15,7 @@ use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
 use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
-use catalog::{Capability, Catalog, JobId, Placement, ShardId, Table};
+use catalog::{Capability, Catalog, CutoverSide, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
 use schema::foreign_key::{KeyLocality, locality, refusal};
@@ -383,7 +383,7 @@ fn check_definition(
     let name = &table.name;
     let d = &table.definition;
     let mut out = Vec::new();
-    let placed = catalog.placement_of(moved, true);
+    let placed = catalog.placement_of(moved, CutoverSide::After);
     let is_left_alone = |p| affected_shards(&table.placement, p, catalog).is_empty();
     if table.is_view() || moved.rebuild.is_none() && placed.as_ref().is_ok_and(is_left_alone) {
         return out;

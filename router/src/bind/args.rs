@@ -14,7 +14,7 @@ use crate::parse::limit_offset::Offset;
 use crate::parse::value_source::ValueSource;
 use catalog::temporal::DateTime;
 use catalog::text::Repertoire;
-use catalog::{KeyType, KeyUsage, KeyValue, Unroutable};
+use catalog::{KeyEncoding, KeyType, KeyUsage, KeyValue, Unroutable};
 use sql::LexMode;
 use sql::decode_call::ConstantArgument;
 use sql::lexer::{Token, TokenKind};
@@ -168,7 +168,8 @@ impl Args<'_> {
     /// Converts a string in the client's character set.
     fn string(&self, text: &[u8], kind: &KeyType, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
         if !matches!(kind, KeyType::Text { .. }) {
-            return kind.from_text(text, self.strings.preserves_bytes(text), usage);
+            let encoding = KeyEncoding::utf8_if(self.strings.preserves_bytes(text));
+            return kind.from_encoded(text, encoding, usage);
         }
         // This includes strings sent under SET NAMES binary.
         if self.strings == StringEncoding::Other && has_wide_charset(kind) {
@@ -176,7 +177,7 @@ impl Args<'_> {
         }
         let utf8 = self.strings.preserves_text(text);
         if utf8 || self.strings == StringEncoding::Other {
-            self.text(text, utf8, kind, usage)
+            self.text(text, KeyEncoding::utf8_if(utf8), kind, usage)
         } else {
             Err(NOT_IN_CONNECTION)
         }
@@ -186,14 +187,14 @@ impl Args<'_> {
     fn text(
         &self,
         text: &[u8],
-        utf8: bool,
+        encoding: KeyEncoding,
         kind: &KeyType,
         usage: KeyUsage,
     ) -> Result<KeyValue, Unroutable> {
         match kind {
             KeyType::Text {
                 rule, collation, ..
-            } if rule.fold_ascii && utf8 && !text.is_ascii() => {
+            } if rule.fold_ascii && encoding == KeyEncoding::Utf8 && !text.is_ascii() => {
                 let known = self
                     .text_keys
                     .find(collation, text)
@@ -201,10 +202,10 @@ impl Args<'_> {
                 kind.from_weights(text, &known.map_err(Unroutable)?, usage)
             }
             KeyType::Text { collation, .. } if usage == KeyUsage::Store && !text.is_ascii() => {
-                let value = kind.from_text(text, utf8, usage)?;
+                let value = kind.from_encoded(text, encoding, usage)?;
                 self.check_repertoire(text, collation).map(|()| value)
             }
-            _ => kind.from_text(text, utf8, usage),
+            _ => kind.from_encoded(text, encoding, usage),
         }
     }
 
@@ -251,9 +252,10 @@ impl Args<'_> {
                 }
                 // The value is compared and stored as bytes in the column's character set.
                 KeyType::Text { collation, .. } => {
-                    self.text(b, collation.starts_with("utf8"), kind, usage)
+                    let encoding = KeyEncoding::utf8_if(collation.starts_with("utf8"));
+                    self.text(b, encoding, kind, usage)
                 }
-                _ => kind.from_text(b, false, usage),
+                _ => kind.from_encoded(b, KeyEncoding::Other, usage),
             },
             ParamRef::DateTime(Some(d)) => kind.from_datetime(d),
             ParamRef::DateTime(None) => Err(Unroutable("it is not a valid date")),
@@ -405,10 +407,15 @@ impl<'a> From<Option<ParamValue<'a>>> for ParamRef<'a> {
             Some(ParamValue::Bytes(b)) => ParamRef::Bytes(b),
             Some(ParamValue::Binary(b)) => ParamRef::Binary(b),
             Some(ParamValue::DateTime {
-                parts: (y, m, d, h, i, s),
+                parts: (year, month, day, hour, minute, second),
                 micros,
                 ..
-            }) => ParamRef::DateTime(DateTime::new((y, m, d), (h, i, s), micros)),
+            }) => {
+                let date = DateTime::midnight(year, month, day);
+                ParamRef::DateTime(
+                    date.and_then(|date| date.with_time(hour, minute, second, micros)),
+                )
+            }
         }
     }
 }
@@ -427,7 +434,7 @@ impl<'a> ParamRef<'a> {
                 _ => ParamRef::Bytes(bytes),
             };
         }
-        let read = read_param(&mut Reader::new(bytes), kind, flags & 0x80 != 0);
+        let read = read_param(&mut Reader::new(bytes), [kind, flags]);
         read.ok().into()
     }
 }

@@ -110,7 +110,7 @@ impl KeySet {
             JoinKeyType::Bytes => of.from_hex(value.to_vec(), KeyUsage::Compare),
             // Only a server could tell where a non-ASCII value belongs.
             _ if !value.is_ascii() => return None,
-            _ => of.from_text(value, true, KeyUsage::Compare),
+            _ => of.from_text(value, KeyUsage::Compare),
         };
         key.ok()
     }

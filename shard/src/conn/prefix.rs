@@ -298,9 +298,9 @@ impl ServerConn {
 /// Decodes the status flags of an OK or EOF packet, or an ERR packet.
 fn status_of(payload: &[u8]) -> Result<Result<u16, ErrPacket>, wire::Malformed> {
     match payload.first() {
-        Some(0x00) => OkPacket::decode(payload, true).map(|ok| Ok(ok.status)),
+        Some(0x00) => OkPacket::decode(payload).map(|ok| Ok(ok.status)),
         Some(0xfe) if payload.len() == 5 => decode_eof(payload).map(|(_, status)| Ok(status)),
-        Some(0xfe) => OkPacket::decode(payload, true).map(|ok| Ok(ok.status)),
+        Some(0xfe) => OkPacket::decode(payload).map(|ok| Ok(ok.status)),
         Some(0xff) => ErrPacket::decode(payload).map(Err),
         _ => Err(wire::Malformed(
             "response to a statement without a result set",

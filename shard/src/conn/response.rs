@@ -117,7 +117,7 @@ impl ServerConn {
     ) -> Result<(), ShardError> {
         match control {
             Control::Ok => {
-                let ok = OkPacket::decode(payload, true);
+                let ok = OkPacket::decode(payload);
                 response.ok = Some(ok.map_err(|e| self.broken(e))?);
             }
             Control::Err => {

@@ -28,7 +28,20 @@ const CHUNK_BYTES: usize = 3_500;
 const TOO_MANY_FILES: [i32; 2] = [23, 24];
 
 /// A tier and a day since the Unix epoch.
-type StoreId = (Tier, u64);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct StoreId {
+    tier: Tier,
+    day: u64,
+}
+
+impl StoreId {
+    fn of(key: Key) -> Self {
+        Self {
+            tier: key.tier,
+            day: key.day(),
+        }
+    }
+}
 
 /// Why a record could not be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +72,8 @@ fn suffix(tier: Tier) -> &'static str {
 fn store_id(name: &str) -> Option<StoreId> {
     let of_tier = |tier| Some((tier, UtcTimestamp::parse(name.strip_suffix(suffix(tier))?)?));
     let (tier, date) = [Tier::Minutes, Tier::Hours].into_iter().find_map(of_tier)?;
-    Some((tier, date.0 / 1_000 / DAY_S))
+    let day = date.0 / 1_000 / DAY_S;
+    Some(StoreId { tier, day })
 }
 
 fn size(path: &Path) -> u64 {
@@ -134,9 +148,9 @@ impl DayStores {
         self.lock.metadata().ok().map(id) == fs::metadata(&self.dir).ok().map(id)
     }
 
-    fn path(&self, (tier, day): StoreId) -> PathBuf {
-        let date = UtcTimestamp(day.saturating_mul(DAY_S * 1_000)).format("%F");
-        self.dir.join(date + suffix(tier))
+    fn path(&self, id: StoreId) -> PathBuf {
+        let date = UtcTimestamp(id.day.saturating_mul(DAY_S * 1_000)).format("%F");
+        self.dir.join(date + suffix(id.tier))
     }
 
     /// Runs `work` on a store. After an error the store is closed, and set aside if it is damaged.
@@ -184,7 +198,7 @@ impl DayStores {
     }
 
     pub(crate) fn get(&mut self, key: Key) -> Result<Option<Vec<u8>>, StoreError> {
-        let id = (key.tier, key.day());
+        let id = StoreId::of(key);
         if !self.path(id).exists() {
             return Ok(None);
         }
@@ -201,7 +215,7 @@ impl DayStores {
         let Some((first, _)) = records.first() else {
             return Ok(());
         };
-        self.with((first.tier, first.day()), |db| {
+        self.with(StoreId::of(*first), |db| {
             for (key, record) in records {
                 let chunk_key = |n: usize| [&key.bytes()[..], &(n as u32).to_be_bytes()].concat();
                 for (n, chunk) in record.chunks(CHUNK_BYTES).enumerate() {
@@ -231,9 +245,9 @@ impl DayStores {
     /// The last day up to `today` that has minutes.
     pub(crate) fn last_day(&self, today: u64) -> Option<u64> {
         let stores = self.list().into_iter();
-        let minutes = stores
-            .filter(|(in_use, (tier, day), _)| *in_use && *tier == Tier::Minutes && *day <= today);
-        minutes.map(|(_, (_, day), _)| day).max()
+        let minutes =
+            stores.filter(|(in_use, id, _)| *in_use && id.tier == Tier::Minutes && id.day <= today);
+        minutes.map(|(_, id, _)| id.day).max()
     }
 
     /// Deletes the days before `first_day`. Then deletes stores until the rest fit in `bytes_max`: damaged
@@ -242,11 +256,11 @@ impl DayStores {
         self.open
             .retain(|_, (since, _)| since.elapsed() < OPEN_TIME_MAX);
         let mut stores = self.list();
-        stores.sort_by_key(|(in_use, id, _)| (id.1 >= first_day, *in_use, *id));
+        stores.sort_by_key(|(in_use, id, _)| (id.day >= first_day, *in_use, *id));
         let sizes = Vec::from_iter(stores.iter().map(|(.., path)| size(path)));
         let mut total: u64 = sizes.iter().sum();
         for ((_, id, path), bytes) in stores.into_iter().zip(sizes) {
-            if id.1 >= first_day && total <= bytes_max {
+            if id.day >= first_day && total <= bytes_max {
                 break;
             }
             self.open.remove(&id);

@@ -4,7 +4,7 @@
 //! ends, it is stored and merged into the open interval of the next resolution.
 
 use crate::record::{self, Part};
-use crate::storage::Storage;
+use crate::storage::{Storage, StoredPeriod};
 use stats::config::HistoryConfig;
 use stats::history::{
     DAY_S, HOUR_S, HistoryQuery, HistoryReport, Interval, MINUTE_S, RESOLUTIONS_S, Selection,
@@ -18,9 +18,10 @@ const LATE_S_MAX: u64 = 5 * MINUTE_S;
 const HOURS: usize = 2;
 
 /// The start and length of the interval at resolution `level` that contains `at_s`.
-fn period(level: usize, at_s: u64) -> (u64, u64) {
+fn period(level: usize, at_s: u64) -> StoredPeriod {
     let length_s = RESOLUTIONS_S[level];
-    (at_s - at_s % length_s, length_s)
+    let start_s = at_s - at_s % length_s;
+    StoredPeriod { start_s, length_s }
 }
 
 /// A proxy's history, with blocking I/O. Times are Unix seconds.
@@ -58,17 +59,17 @@ impl Rollups {
 
     /// Makes the minute of `at_s` the current one, and rebuilds the open intervals from their stored parts.
     fn reopen(&mut self, at_s: u64) {
-        self.minute_s = period(0, at_s).0;
+        self.minute_s = period(0, at_s).start_s;
         let mut read = |period| self.storage.read(period, &Part::ALL, &Selection::Digests);
         self.open[0] = read(period(0, at_s)).unwrap_or_default();
         for level in 1..RESOLUTIONS_S.len() {
-            let (start_s, length_s) = period(level, at_s);
-            let (current_s, step_s) = period(level - 1, at_s);
+            let StoredPeriod { start_s, length_s } = period(level, at_s);
+            let current = period(level - 1, at_s);
             let mut interval = Interval::default();
-            let starts = (start_s..start_s + length_s).step_by(step_s as usize);
+            let starts = (start_s..start_s + length_s).step_by(current.length_s as usize);
             let parts = starts
-                .filter(|at_s| *at_s != current_s)
-                .filter_map(|at_s| read((at_s, step_s)));
+                .filter(|at_s| *at_s != current.start_s)
+                .filter_map(|start_s| read(StoredPeriod { start_s, ..current }));
             parts.for_each(|part| interval.merge(part));
             self.open[level] = interval;
         }
@@ -86,7 +87,7 @@ impl Rollups {
                 next.merge(interval);
             }
         }
-        self.minute_s = period(0, at_s).0;
+        self.minute_s = period(0, at_s).start_s;
         self.storage.trim(at_s);
     }
 
@@ -122,7 +123,7 @@ impl Rollups {
 
     /// True if the hour of `at_s` has lost minutes that its roll-up still counts.
     fn is_downsampled(&mut self, at_s: u64) -> bool {
-        let (start_s, _) = period(HOURS, at_s);
+        let start_s = period(HOURS, at_s).start_s;
         let mut recorded_ms = |level, at_s| {
             let interval = self.read(level, at_s, &Selection::Load);
             interval.map_or(0, |interval| interval.summary.recorded_ms)

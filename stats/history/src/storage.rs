@@ -14,6 +14,13 @@ const RECORD_BYTES: usize = 96;
 /// For how long an error is reported, and not logged again.
 const ERROR_LIFETIME: Duration = Duration::from_secs(600);
 
+/// The time that an interval covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct StoredPeriod {
+    pub start_s: u64,
+    pub length_s: u64,
+}
+
 /// The stored intervals of a proxy.
 #[derive(Debug)]
 pub(crate) struct Storage {
@@ -86,13 +93,13 @@ impl Storage {
     /// Reads `parts` of an interval, with the digests that `selection` needs; `None` if it is not stored.
     pub(crate) fn read(
         &mut self,
-        (start_s, length_s): (u64, u64),
+        period: StoredPeriod,
         parts: &[Part],
         selection: &Selection,
     ) -> Option<Interval> {
         let mut interval = Interval::default();
         for &part in parts {
-            let key = Key::new(start_s, length_s, part);
+            let key = Key::new(period.start_s, period.length_s, part);
             let stored = self.unwritten.get(&key).cloned();
             let stored = stored.or_else(|| self.on_disk(|disk| disk.get(key))?);
             let decoded =
@@ -106,10 +113,10 @@ impl Storage {
     }
 
     /// Stores an interval, replacing an earlier version.
-    pub(crate) fn write(&mut self, (start_s, length_s): (u64, u64), interval: &Interval) {
+    pub(crate) fn write(&mut self, period: StoredPeriod, interval: &Interval) {
         let encode = |part| {
             Some((
-                Key::new(start_s, length_s, part),
+                Key::new(period.start_s, period.length_s, part),
                 record::encode(interval, part)?,
             ))
         };

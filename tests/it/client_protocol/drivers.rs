@@ -72,7 +72,7 @@ fn mask_index_flag(mut packets: Packets) -> Packets {
     const NO_INDEX_USED: u16 = 0x20;
     let payload = &mut packets[0].1;
     if payload[0] == 0 {
-        let mut ok = OkPacket::decode(payload, false).unwrap();
+        let mut ok = OkPacket::decode_untracked(payload).unwrap();
         ok.status &= !NO_INDEX_USED;
         payload.clear();
         ok.encode(payload, 0, 0);

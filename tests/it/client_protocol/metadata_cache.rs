@@ -50,7 +50,7 @@ impl Client {
             match self.packet() {
                 end if end[0] != 0xfe => rows += 1,
                 end if self.has_eofs() => return (rows, decode_eof(&end).unwrap().1),
-                end => return (rows, OkPacket::decode(&end, false).unwrap().status),
+                end => return (rows, OkPacket::decode_untracked(&end).unwrap().status),
             }
         }
     }
@@ -63,7 +63,7 @@ impl Client {
         while status & SERVER_MORE_RESULTS_EXISTS != 0 {
             let first = self.packet();
             if first[0] == 0 {
-                status = OkPacket::decode(&first, false).unwrap().status;
+                status = OkPacket::decode_untracked(&first).unwrap().status;
                 continue;
             }
             let eofs = u8::from(self.has_eofs() && !is_cursor);

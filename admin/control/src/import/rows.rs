@@ -148,7 +148,7 @@ pub(crate) fn key_value(text: Option<&[u8]>, kind: &KeyType) -> Result<KeyValue,
         KeyType::Bytes { .. } | KeyType::Binary { .. } => {
             kind.from_hex(text.to_vec(), KeyUsage::Store)
         }
-        _ => kind.from_text(text, true, KeyUsage::Store),
+        _ => kind.from_text(text, KeyUsage::Store),
     };
     value.map_err(|e| e.to_string())
 }

@@ -375,7 +375,7 @@ mod tests {
     #[test]
     fn only_an_empty_server_or_a_clean_copy_is_admitted() {
         let catalog = Catalog::default();
-        let shard = Shard::new(ShardId(1), "s1", InstanceId(1), ("h", 1));
+        let shard = Shard::new(ShardId(1), "s1", InstanceId(1), "h", 1);
         let with_data = |shard, executed: &str| ServerFacts {
             shard,
             executed: executed.parse().unwrap(),

@@ -131,7 +131,8 @@ async fn query(
     name: String,
     address: (&str, u16),
 ) -> Result<ServerFacts, InstanceError> {
-    let mut server = InstanceConn::connect(login, address).await?;
+    let (host, port) = address;
+    let mut server = InstanceConn::connect(login, host, port).await?;
     let mut settings = server.variables(VARIABLES).await?;
     let (channels, connected, more) = if server.mariadb {
         (

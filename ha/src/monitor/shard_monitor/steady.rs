@@ -6,7 +6,7 @@ use super::{IDLE_PAUSE, ShardMonitor};
 use crate::observation::{FailoverPolicy, ReceiverState, ReplicaSet, ServerStatus};
 use crate::server::Liveness;
 use crate::topology::SyncPoint;
-use catalog::{Catalog, Instance, InstanceId, Shard};
+use catalog::{Catalog, Instance, InstanceId, Role, Shard};
 use futures_util::future::join_all;
 use shard::HealthStatus;
 use std::collections::BTreeMap;
@@ -144,11 +144,15 @@ impl ShardMonitor {
     ) -> Option<BTreeMap<InstanceId, Liveness>> {
         let with_position = check == PrimaryCheck::Position;
         let checks = self.links.iter_mut().map(async |(id, link)| {
-            let is_replica = *id != shard.primary().id;
-            if !is_replica && check == PrimaryCheck::Nothing {
+            let role = if *id == shard.primary().id {
+                Role::Primary
+            } else {
+                Role::Replica
+            };
+            if role == Role::Primary && check == PrimaryCheck::Nothing {
                 return (*id, Some(Liveness::default()));
             }
-            (*id, link.check_liveness(is_replica, with_position).await)
+            (*id, link.check_liveness(role, with_position).await)
         });
         let results = join_all(checks).await;
         let mut found = BTreeMap::new();

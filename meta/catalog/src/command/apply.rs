@@ -157,13 +157,14 @@ impl Catalog {
             }
             return known.repoint(host, port);
         }
-        self.add_shard(name, (host, port), None)
+        self.add_shard(name, host, port, None)
     }
 
     pub(crate) fn add_shard(
         &mut self,
         name: &str,
-        address: (&str, u16),
+        host: &str,
+        port: u16,
         postgres: Option<crate::PostgresServers>,
     ) -> Result<(), Rejected> {
         self.check_new_shard()?;
@@ -172,7 +173,7 @@ impl Catalog {
         }
         let shard = crate::Shard {
             postgres,
-            ..self.with_new_ids(name, address)
+            ..self.with_new_ids(name, host, port)
         };
         let id = shard.id;
         if self.start_join(&shard)? {
@@ -185,10 +186,10 @@ impl Catalog {
 
     /// Builds a shard or external server with unused ids. The ids of removed shards are not reused, because
     /// they still appear in transaction ids.
-    pub(crate) fn with_new_ids(&self, name: &str, address: (&str, u16)) -> Shard {
+    pub(crate) fn with_new_ids(&self, name: &str, host: &str, port: u16) -> Shard {
         let last = self.all_servers().map(|s| s.id.0).max();
         let id = ShardId(last.map_or(1, |last| last + 1));
-        Shard::new(id, name, self.next_instance_id(), address)
+        Shard::new(id, name, self.next_instance_id(), host, port)
     }
 
     pub(crate) fn next_instance_id(&self) -> InstanceId {

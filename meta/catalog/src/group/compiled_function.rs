@@ -219,7 +219,7 @@ fn value_of(kind: &KeyType, upper: &BoundLiteral) -> Result<KeyValue, String> {
                 KeyType::Decimal { .. } => KeyUsage::Store,
                 _ => KeyUsage::Compare,
             };
-            kind.from_text(s.as_bytes(), true, usage)
+            kind.from_text(s.as_bytes(), usage)
         }
     };
     v.map_err(|e| format!("the value {} cannot be used: {e}", show(upper)))

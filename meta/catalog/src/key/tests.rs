@@ -16,13 +16,12 @@ fn integers() {
         Ok(KeyValue::Number(300))
     );
     assert_eq!(
-        INT.from_text(b"5", true, KeyUsage::Compare),
+        INT.from_text(b"5", KeyUsage::Compare),
         Ok(KeyValue::Number(5))
     );
     for odd in ["05", " 5", "5.0", "5x", "+5", "-0"] {
         assert!(
-            INT.from_text(odd.as_bytes(), true, KeyUsage::Compare)
-                .is_err(),
+            INT.from_text(odd.as_bytes(), KeyUsage::Compare).is_err(),
             "{odd}"
         );
     }
@@ -86,9 +85,9 @@ fn long_decimals_are_not_compared_as_doubles() {
         precision: 30,
         scale: 20,
     };
-    assert!(long.from_text(b"0.1", true, KeyUsage::Compare).is_err());
+    assert!(long.from_text(b"0.1", KeyUsage::Compare).is_err());
     assert!(long.from_double(5.0, KeyUsage::Compare).is_err());
-    assert!(long.from_text(b"0.1", true, KeyUsage::Store).is_ok());
+    assert!(long.from_text(b"0.1", KeyUsage::Store).is_ok());
     assert!(
         long.from_int(5, KeyUsage::Compare).is_ok()
             && long.from_double(5.0, KeyUsage::Store).is_ok()
@@ -108,9 +107,12 @@ fn text_and_numbers_do_not_mix_in_comparisons() {
         t.from_int(5, KeyUsage::Store),
         Ok(KeyValue::Bytes(b"5".to_vec()))
     );
-    assert_eq!(t.from_text(b"abcd", true, KeyUsage::Store), Err(TOO_LONG));
-    assert!(t.from_text(b"abcd", true, KeyUsage::Compare).is_ok());
-    assert!(t.from_text(b"\xe4", false, KeyUsage::Compare).is_err());
+    assert_eq!(t.from_text(b"abcd", KeyUsage::Store), Err(TOO_LONG));
+    assert!(t.from_text(b"abcd", KeyUsage::Compare).is_ok());
+    assert!(
+        t.from_encoded(b"\xe4", KeyEncoding::Other, KeyUsage::Compare)
+            .is_err()
+    );
 }
 
 #[test]
@@ -120,7 +122,7 @@ fn excess_trailing_spaces_are_truncated_when_stored() {
         collation: "utf8mb4_0900_bin".into(),
         chars: 3,
     };
-    let bytes = |s: &[u8], usage| text.from_text(s, true, usage).unwrap();
+    let bytes = |s: &[u8], usage| text.from_text(s, usage).unwrap();
     assert_eq!(
         bytes(b"abc  ", KeyUsage::Store),
         bytes(b"abc", KeyUsage::Store)

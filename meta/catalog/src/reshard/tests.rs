@@ -199,7 +199,7 @@ fn rollback_restores_the_auto_increment_column() {
     let after_moves = c.after_moves(&spec.tables).unwrap();
     assert_eq!(after_moves.tables[&name].auto_increment, None);
     let mut back = after_moves;
-    back.place(&spec.tables[0], false).unwrap();
+    back.place(&spec.tables[0], CutoverSide::Before).unwrap();
     assert_eq!(back.tables[&name].auto_increment, Some(ids));
 }
 

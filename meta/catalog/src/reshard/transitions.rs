@@ -2,7 +2,7 @@
 
 use super::ReshardPhase::{Buffering, Cleanup, Copying, CutOver, RollbackBuffering};
 use super::ReshardStep::{StopBuffering, StopBufferingAfterRevert};
-use super::{Goal, Reshard, ReshardPhase, ReshardStep, TableMove};
+use super::{CutoverSide, Goal, Reshard, ReshardPhase, ReshardStep, TableMove};
 use crate::command::Rejected;
 use crate::job::JobId;
 use crate::model::Catalog;
@@ -81,7 +81,11 @@ impl Catalog {
 
     fn cut_over(&mut self, job: &Reshard) -> Result<(), Rejected> {
         if !job.spec.changes_shards() {
-            return self.apply_cutover(&job.spec.tables, job.phase == Buffering);
+            let side = match job.phase {
+                Buffering => CutoverSide::After,
+                _ => CutoverSide::Before,
+            };
+            return self.apply_cutover(&job.spec.tables, side);
         }
         for id in &job.spec.joins {
             let joined = self.joining.remove(id);
@@ -99,13 +103,13 @@ impl Catalog {
         }
     }
 
-    fn apply_cutover(&mut self, tables: &[TableMove], after: bool) -> Result<(), Rejected> {
+    fn apply_cutover(&mut self, tables: &[TableMove], side: CutoverSide) -> Result<(), Rejected> {
         for moved in tables {
             let before = self.tables.get(&moved.name).cloned();
             let Some(before) = before.filter(|_| moved.changes_rule()) else {
                 continue;
             };
-            self.place(moved, after)?;
+            self.place(moved, side)?;
             if moved.conversion().is_some() {
                 self.detach_outdated_indexes(&before);
             }

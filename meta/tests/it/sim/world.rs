@@ -5,6 +5,7 @@ use super::history::{Acknowledged, History, Read};
 use super::net::{Net, SimRng};
 use catalog::{Change, Command, Proposal, Registration, TableId};
 use meta::MetaNode;
+use meta_client::http::Forwarding;
 use meta_client::protocol::Renew;
 use meta_client::{MemberChange, MetaError, MetaService};
 use std::collections::BTreeSet;
@@ -224,7 +225,7 @@ impl World {
             let context = self.context.clone();
             tokio::spawn(async move {
                 let from = context.start.elapsed();
-                let Ok(state) = node.read(false).await else {
+                let Ok(state) = node.read(Forwarding::Forbidden).await else {
                     return;
                 };
                 // Renew the newest incarnation, so that some proxies stay registered for a while.
@@ -233,7 +234,7 @@ impl World {
                         incarnation: *incarnation,
                         epoch: state.catalog.epoch,
                     };
-                    let _ = node.renew(renew, false).await;
+                    let _ = node.renew(renew, Forwarding::Forbidden).await;
                 }
                 let read = Read {
                     from,
@@ -309,7 +310,7 @@ async fn until_done(context: &ClientContext, mut rng: SimRng, step: MemberChange
         let running = context.running.lock().unwrap().clone();
         if !running.is_empty() {
             let node = &running[rng.below(running.len() as u64) as usize];
-            match node.members(step.clone(), false).await {
+            match node.members(step.clone(), Forwarding::Forbidden).await {
                 Ok(_) | Err(MetaError::Rejected(_)) => return,
                 Err(_) => {}
             }
@@ -324,7 +325,10 @@ async fn client(context: ClientContext, mut rng: SimRng, proposal: Proposal) {
         let running = context.running.lock().unwrap().clone();
         if !running.is_empty() {
             let node = &running[rng.below(running.len() as u64) as usize];
-            match node.commit_proposal(proposal.clone(), false).await {
+            match node
+                .commit_proposal(proposal.clone(), Forwarding::Forbidden)
+                .await
+            {
                 Ok(result) => {
                     let done = Acknowledged {
                         request: proposal.request,

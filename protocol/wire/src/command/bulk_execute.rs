@@ -67,14 +67,14 @@ pub fn next_row(rows: &mut Reader<'_>, types: &[u8]) -> Result<Option<ParamList>
             0 => {
                 let rest = rows.rest();
                 let start = rows.position();
-                read_param(rows, kind[0], kind[1] & 0x80 != 0)?;
+                read_param(rows, kind)?;
                 rest.get(..rows.position() - start)
             }
             1 => None,
             2 | 3 => return Err(BulkError::Indicator),
             _ => return Err(Malformed("parameter indicator").into()),
         };
-        out.push(kind, value, false);
+        out.push(kind, value);
     }
     Ok(Some(out))
 }

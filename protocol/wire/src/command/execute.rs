@@ -90,7 +90,7 @@ pub fn locate_params(
             continue;
         }
         let start = r.position();
-        read_param(&mut r, kind[0], kind[1] & 0x80 != 0)?;
+        read_param(&mut r, kind)?;
         out.push(BoundParam {
             kind,
             at: Some(start..r.position()),
@@ -108,8 +108,7 @@ impl BoundParam {
             None => Ok(Some(ParamValue::Null)),
             Some(at) => {
                 let bytes = values.get(at.clone()).ok_or(Malformed("parameter range"))?;
-                let unsigned = self.kind[1] & 0x80 != 0;
-                read_param(&mut Reader::new(bytes), self.kind[0], unsigned).map(Some)
+                read_param(&mut Reader::new(bytes), self.kind).map(Some)
             }
         }
     }
@@ -125,12 +124,12 @@ pub struct ParamList {
 }
 
 impl ParamList {
-    /// Adds one parameter; `None` bytes is NULL or long data.
-    pub fn push(&mut self, kind: [u8; 2], bytes: Option<&[u8]>, long: bool) {
+    /// Adds one parameter; `None` bytes is NULL.
+    pub fn push(&mut self, kind: [u8; 2], bytes: Option<&[u8]>) {
         if self.count.is_multiple_of(8) {
             self.nulls.push(0);
         }
-        if bytes.is_none() && !long {
+        if bytes.is_none() {
             self.nulls[self.count / 8] |= 1 << (self.count % 8);
         }
         self.types.extend_from_slice(&kind);
@@ -138,10 +137,15 @@ impl ParamList {
         self.count += 1;
     }
 
+    /// Adds a parameter whose value is sent as long data.
+    pub fn push_long_data(&mut self, kind: [u8; 2]) {
+        self.push(kind, Some(&[]));
+    }
+
     /// Adds an unsigned BIGINT.
     pub fn push_u64(&mut self, value: u64) {
         let kind = [crate::column::column_type::LONGLONG, 0x80];
-        self.push(kind, Some(&value.to_le_bytes()), false);
+        self.push(kind, Some(&value.to_le_bytes()));
     }
 
     /// Number of parameters.
@@ -234,9 +238,9 @@ mod tests {
     #[test]
     fn param_list_round_trips() {
         let mut list = ParamList::default();
-        list.push([t::LONG, 0], Some(&7u32.to_le_bytes()), false);
-        list.push([t::VAR_STRING, 0], None, false);
-        list.push([t::VAR_STRING, 0], Some(b"\x02hi"), false);
+        list.push([t::LONG, 0], Some(&7u32.to_le_bytes()));
+        list.push([t::VAR_STRING, 0], None);
+        list.push([t::VAR_STRING, 0], Some(b"\x02hi"));
         let mut out = Vec::new();
         list.execution(9, 0).put(&mut out);
         let e = Execute::decode(&out[5..], 3).unwrap();

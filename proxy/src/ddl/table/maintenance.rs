@@ -138,7 +138,7 @@ fn add_missing(
     if all.columns.is_empty() {
         let sum = ResultColumn {
             flags: BINARY,
-            ..ResultColumn::number("Checksum", false)
+            ..ResultColumn::number("Checksum")
         };
         all.columns = vec![ResultColumn::text("Table", NAME_CHARS), sum];
     }

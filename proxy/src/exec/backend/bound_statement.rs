@@ -139,11 +139,11 @@ impl<'a> BoundStatement<'a> {
                 Some(bytes) => {
                     let mut value = Vec::with_capacity(bytes.len() + 9);
                     wire::read::put_lenenc_bytes(&mut value, bytes);
-                    list.push(p.kind, Some(&value), false);
+                    list.push(p.kind, Some(&value));
                 }
                 None => {
                     let bytes = p.at.clone().and_then(|at| self.values.get(at));
-                    list.push(p.kind, bytes, false);
+                    list.push(p.kind, bytes);
                 }
             }
         }
@@ -158,7 +158,11 @@ impl<'a> BoundStatement<'a> {
             long.push((list.len() as u16, bytes.clone()));
         }
         let bytes = param.at.clone().and_then(|at| self.values.get(at));
-        list.push(param.kind, bytes, param.long);
+        if param.long {
+            list.push_long_data(param.kind);
+        } else {
+            list.push(param.kind, bytes);
+        }
     }
 }
 

@@ -48,7 +48,7 @@ fn implicit_default(kind: &KeyType) -> Result<KeyValue, Unroutable> {
     match kind {
         KeyType::Integer { .. } | KeyType::Decimal { .. } => kind.from_int(0, KeyUsage::Store),
         KeyType::Text { .. } | KeyType::Bytes { .. } | KeyType::Binary { .. } => {
-            kind.from_text(b"", true, KeyUsage::Store)
+            kind.from_text(b"", KeyUsage::Store)
         }
         KeyType::Uuid => kind.from_hex(vec![0; 16], KeyUsage::Store),
         KeyType::Date | KeyType::DateTime { .. } | KeyType::Timestamp { .. } => {

@@ -71,8 +71,8 @@ fuzz_target!(|data: &[u8]| {
     if let Ok(Some((used, _))) = wire::compress::take_frame(bytes, &mut out) {
         assert!(used <= bytes.len());
     }
-    let _ = wire::reply::OkPacket::decode(bytes, true);
-    let _ = wire::reply::OkPacket::decode(bytes, false);
+    let _ = wire::reply::OkPacket::decode(bytes);
+    let _ = wire::reply::OkPacket::decode_untracked(bytes);
     let _ = wire::reply::ErrPacket::decode(bytes);
     let _ = wire::column::decode_text_row(bytes, usize::from(*choice));
     let _ = wire::command::prepare::PrepareOk::decode(bytes);

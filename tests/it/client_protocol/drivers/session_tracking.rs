@@ -41,7 +41,7 @@ fn session_tracking_matches_a_server() {
         texts.map(|text| {
             r.send(0, &query(text));
             let packets = r.read_response(Expect::Result, caps);
-            let ok = OkPacket::decode(&packets[0].1, true).unwrap();
+            let ok = OkPacket::decode(&packets[0].1).unwrap();
             // A server reports the changes in any order.
             let entries = session_state::entries(&ok.session_state).unwrap();
             let mut entries: Vec<_> = entries.iter().map(|e| format!("{e:?}")).collect();

@@ -114,7 +114,7 @@ fn pass_control(
             end.err = Some(err);
         }
         Control::Ok => {
-            let mut ok = OkPacket::decode(payload, true)?;
+            let mut ok = OkPacket::decode(payload)?;
             note_session_state(options, end, &mut ok)?;
             ok.status = options.status(ok.status);
             io.seq = packet[3];
@@ -177,7 +177,7 @@ fn pass_rows_end(
         io.put_with(|b| wire::reply::put_eof(b, warnings, status));
         return Ok(());
     }
-    let mut ok = OkPacket::decode(payload, true)?;
+    let mut ok = OkPacket::decode(payload)?;
     if ok.status & SERVER_SESSION_STATE_CHANGED == 0 && !options.changes_status() && before == 0 {
         io.put_raw(packet);
         io.seq = packet[3].wrapping_add(1);
