@@ -32,10 +32,9 @@ mod users;
 mod version;
 
 pub use access::ApiAccess;
+pub(crate) use access::Authentication;
 pub(crate) use reshards::reshards;
 
-use crate::login_log::LoginLog;
-use crate::passwords::Passwords;
 use axum::http::StatusCode;
 use axum::{Json, Router};
 use catalog::{Catalog, Rejected};
@@ -48,9 +47,7 @@ use utoipa_axum::router::OpenApiRouter;
 #[derive(Clone)]
 struct App {
     controller: Arc<Controller>,
-    access: ApiAccess,
-    passwords: Passwords,
-    login_log: LoginLog,
+    authentication: Authentication,
 }
 
 impl App {
@@ -100,15 +97,10 @@ pub(crate) fn description() -> utoipa::openapi::OpenApi {
 }
 
 /// Builds the API routes, all of which require authorization.
-pub(crate) fn routes(
-    controller: Arc<Controller>,
-    (access, passwords, login_log): (ApiAccess, Passwords, LoginLog),
-) -> Router {
+pub(crate) fn routes(controller: Arc<Controller>, authentication: Authentication) -> Router {
     let app = App {
         controller,
-        access,
-        passwords,
-        login_log,
+        authentication,
     };
     Router::from(resources())
         .layer(axum::middleware::from_fn_with_state(

@@ -32,9 +32,7 @@ mod topology_diagram;
 mod transactions;
 mod trends;
 
-use crate::api::ApiAccess;
-use crate::login_log::LoginLog;
-use crate::passwords::Passwords;
+use crate::api::Authentication;
 use access::Logins;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
@@ -58,9 +56,7 @@ struct Dashboard(Arc<DashboardState>);
 
 struct DashboardState {
     controller: Arc<Controller>,
-    access: ApiAccess,
-    passwords: Passwords,
-    login_log: LoginLog,
+    authentication: Authentication,
     logins: Logins,
     /// True if the port accepts only TLS.
     has_tls: bool,
@@ -81,7 +77,7 @@ impl Deref for Dashboard {
 /// Builds the dashboard routes. The router is empty if no random source is available for secrets.
 pub(crate) fn routes(
     controller: Arc<Controller>,
-    (access, passwords, login_log): (ApiAccess, Passwords, LoginLog),
+    authentication: Authentication,
     has_tls: bool,
 ) -> Router {
     let Some(logins) = Logins::new() else {
@@ -89,9 +85,7 @@ pub(crate) fn routes(
     };
     let dashboard = Dashboard(Arc::new(DashboardState {
         controller,
-        access,
-        passwords,
-        login_log,
+        authentication,
         logins,
         has_tls,
         snapshots: SnapshotCache::default(),

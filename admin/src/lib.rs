@@ -14,6 +14,7 @@ pub use api::ApiAccess;
 pub use catalog::administrator::AccessRole;
 pub use role::{SharedToken, Tokens};
 
+use api::Authentication;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
@@ -76,16 +77,30 @@ pub async fn serve(
     };
     let process = status.clone();
     let audit = move |event, user: &str, client, text| process.audit(event, user, client, text);
-    let access = (port.access, Passwords::default(), LoginLog(Arc::new(audit)));
-    let pages = dashboard::routes(controller.clone(), access.clone(), port.tls.is_some());
-    let routes = routes(status, controller, access, Hosts::new(port.hosts), pages);
+    let authentication = Authentication {
+        access: port.access,
+        passwords: Passwords::default(),
+        login_log: LoginLog(Arc::new(audit)),
+    };
+    let pages = dashboard::routes(
+        controller.clone(),
+        authentication.clone(),
+        port.tls.is_some(),
+    );
+    let routes = routes(
+        status,
+        controller,
+        authentication,
+        Hosts::new(port.hosts),
+        pages,
+    );
     http_listener::serve(listener, routes, port.tls, limits, std::future::pending()).await;
 }
 
 fn routes(
     status: SharedStatus,
     controller: Arc<Controller>,
-    access: (ApiAccess, Passwords, LoginLog),
+    authentication: Authentication,
     hosts: Hosts,
     pages: Router,
 ) -> Router {
@@ -102,7 +117,7 @@ fn routes(
         .route("/readyz/shards", get(shards_ready))
         .with_state(status)
         .merge(pages.layer(checked))
-        .merge(api::routes(controller, access))
+        .merge(api::routes(controller, authentication))
 }
 
 async fn ready(State(status): State<SharedStatus>) -> (StatusCode, String) {

@@ -17,9 +17,10 @@ use anyhow::{Result, anyhow, bail};
 use backup::job::{BackupConfig, BackupContext, BackupHandler};
 use catalog::{JobType, TableName};
 use control::proxies::Proxies;
-use control::shards::{CatalogWatcher, ShardTiming};
+use control::shards::CatalogWatcher;
 use control::{
-    Cluster, Controller, ImportHandler, LocalProxy, OwnAccounts, accounts, alerts, shards, traces,
+    Cluster, Controller, ImportHandler, LocalProxy, OwnAccounts, ShardTiming, accounts, alerts,
+    shards, traces,
 };
 use jobs::{JobHandler, JobRunner};
 use meta::Service;
@@ -89,7 +90,7 @@ fn preflight(config: &Config) -> Result<()> {
     }
     if let Some(postgres) = &config.postgres {
         postgres
-            .account("", ("", 0))
+            .account()
             .privileged_login(config.pool.timeouts())?;
     }
     Ok(config.meta.check()?)
@@ -265,9 +266,8 @@ pub(crate) async fn start(
     tls: Option<Arc<rustls::ServerConfig>>,
 ) -> Result<RunningProxy> {
     let clients = free_address(&config).await?;
-    let joined = join(&config, clients).await?;
-    let service = joined.0.clone();
-    let started = serve(config, tls, clients, joined).await;
+    let (service, own, peers) = join(&config, clients).await?;
+    let started = serve(config, tls, clients, service.clone(), own, peers).await;
     if started.is_err() {
         // DDL would wait for this proxy if it stayed registered.
         service.leave().await;
@@ -280,7 +280,9 @@ async fn serve(
     config: Config,
     tls: Option<Arc<rustls::ServerConfig>>,
     clients: SocketAddr,
-    (service, own, peers): (Rc<Service>, OwnAccounts, Peers),
+    service: Rc<Service>,
+    own: OwnAccounts,
+    peers: Peers,
 ) -> Result<RunningProxy> {
     let meta = service.handle();
     let own = Rc::new(own);
@@ -313,10 +315,14 @@ async fn serve(
     let is_worker = config.is_reshard_worker;
     proxy.shared.registry.drain(is_worker);
     let new = config.new_shards.as_ref();
-    let postgres = (postgres, service.handle());
-    let logins = control::instance_logins(&config.shards, new, postgres);
-    let logins = (logins, config.postgres);
-    let cluster = Arc::new(cluster(logins, &proxy.shared, config.backup, is_worker));
+    let logins = control::instance_logins(&config.shards, new, postgres, service.handle());
+    let cluster = Arc::new(cluster(
+        logins,
+        config.postgres,
+        &proxy.shared,
+        config.backup,
+        is_worker,
+    ));
     let controller = Controller::start(
         cluster.clone(),
         config.shards.clone(),
@@ -392,7 +398,8 @@ impl ReshardStarter for SqlReshardStarter {
 
 /// Builds the cluster handle that admin commands use.
 fn cluster(
-    (logins, postgres): (ha::LoginSource, Option<control::PostgresConfig>),
+    logins: ha::LoginSource,
+    postgres: Option<control::PostgresConfig>,
     proxy: &Arc<Shared>,
     backup_config: BackupConfig,
     is_reshard_worker: bool,

@@ -179,7 +179,8 @@ pub(crate) async fn start(
     dry_run: bool,
 ) -> Result<Change, MetaError> {
     let catalog = cluster.catalog();
-    let (given, task, force) = match command {
+    let force = matches!(command, BackupCommand::DeleteBackup { force: true, .. });
+    let (given, task) = match command {
         BackupCommand::CreateBackup {
             destination,
             options,
@@ -189,12 +190,11 @@ pub(crate) async fn start(
                 options,
                 is_scheduled: false,
             },
-            false,
         ),
         BackupCommand::ScheduleBackups {
             destination,
             schedule,
-        } => (destination, BackupTask::Schedule(schedule), false),
+        } => (destination, BackupTask::Schedule(schedule)),
         BackupCommand::VerifyBackups {
             backup,
             bytes_per_second,
@@ -204,9 +204,8 @@ pub(crate) async fn start(
                 backup,
                 bytes_per_second,
             },
-            false,
         ),
-        BackupCommand::DeleteBackup { backup, force } => (None, BackupTask::Delete(backup), force),
+        BackupCommand::DeleteBackup { backup, .. } => (None, BackupTask::Delete(backup)),
     };
     let job = BackupJob {
         destination: resolve(&catalog, given)?,
@@ -216,7 +215,7 @@ pub(crate) async fn start(
     };
     let command = Command::StartBackupJob(job.clone());
     catalog.apply(&command)?;
-    let checked = check_task(cluster, &job, force, dry_run);
+    let checked = check_task(cluster, &job, TaskCheck { force, dry_run });
     let late = |_| invalid(format!("{} does not respond", job.destination.location));
     tokio::time::timeout(READ_TIMEOUT, checked)
         .await
@@ -225,12 +224,19 @@ pub(crate) async fn start(
     Ok(Change::Catalog(command))
 }
 
+/// How a backup task is checked against its repository.
+struct TaskCheck {
+    /// Allows a deletion that would otherwise be refused.
+    force: bool,
+    /// Leaves a missing repository uncreated.
+    dry_run: bool,
+}
+
 /// Fails if the job could not succeed.
 async fn check_task(
     cluster: &Cluster,
     job: &BackupJob,
-    force: bool,
-    dry_run: bool,
+    check: TaskCheck,
 ) -> Result<(), backup::BackupError> {
     let catalog = cluster.catalog();
     if matches!(&job.task, BackupTask::Schedule(schedule) if schedule.point_interval_ms.is_some()) {
@@ -242,14 +248,14 @@ async fn check_task(
             if options.method == BackupMethod::Physical {
                 cluster.backup_config.physical_command()?;
             }
-            Repository::prepare(&job.destination, &catalog.cluster, dry_run).await
+            Repository::prepare(&job.destination, &catalog.cluster, check.dry_run).await
         }
         BackupTask::Verify { .. } => Ok(()),
         BackupTask::Delete(name) => {
             maintenance::check_deletable(
                 &*cluster.repository.open(&job.destination).await?,
                 name,
-                force,
+                check.force,
             )
             .await
         }

@@ -14,7 +14,7 @@ use crate::{Cluster, ShardConfig, administrators, backups, instances, job_contro
 use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::Report;
-use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
+use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
 use admin_types::sequence::uses_sequence;
 use admin_types::session::SessionList;
 use admin_types::statistics::LockList;
@@ -28,6 +28,7 @@ use meta_client::clock::now_ms;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use schema::rule;
 use schema::size::TableSizes;
+use sql::shard_by::Rule;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,6 +36,14 @@ use std::time::Duration;
 pub struct Controller {
     cluster: Arc<Cluster>,
     tasks: ShardTasks,
+}
+
+/// Who submits a command, and on which terms.
+#[derive(Clone, Copy)]
+struct Submission<'a> {
+    who: &'a str,
+    dry_run: bool,
+    expected_epoch: Option<u64>,
 }
 
 fn invalid(why: impl Into<String>) -> MetaError {
@@ -167,6 +176,11 @@ impl Controller {
             dry_run,
             expected_epoch,
         } = request;
+        let submission = Submission {
+            who,
+            dry_run,
+            expected_epoch,
+        };
         for name in command.names_mut() {
             *name = self.normalize_name(name);
         }
@@ -187,15 +201,14 @@ impl Controller {
             | AdminCommand::Reshard { .. }
             | AdminCommand::ResolveTransaction { .. } => {
                 self.check_epoch(expected_epoch)?;
-                self.execute_on_shards(who, command, (dry_run, expected_epoch))
-                    .await?
+                self.execute_on_shards(submission, command).await?
             }
             AdminCommand::SetReshardGoal {
                 job,
                 goal: goal @ Goal::CutOver,
             } if dry_run => {
                 let step = reshard_step(job, ReshardStep::SetGoal(goal));
-                let answer = self.simulate(who, step, expected_epoch).await?;
+                let answer = self.simulate(submission, step).await?;
                 let validation = self.tasks.validate_cutover(JobId(job)).await?;
                 if !validation.obstacles.is_empty() {
                     return Err(invalid(validation.obstacles.join("; ")));
@@ -214,12 +227,7 @@ impl Controller {
                     let claimed = self.tasks.claim(&name, &host, port).await;
                     claimed.map_err(invalid)?;
                 }
-                let done = if dry_run {
-                    self.simulate(who, change, expected_epoch).await
-                } else {
-                    self.submit_change(who, change, expected_epoch).await
-                };
-                (done?, notes)
+                (self.apply(submission, change).await?, notes)
             }
         };
         notes.extend(warnings);
@@ -253,10 +261,14 @@ impl Controller {
     /// Executes the commands that need to read from the shards.
     async fn execute_on_shards(
         &self,
-        who: &str,
+        submission: Submission<'_>,
         command: AdminCommand,
-        (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<(ChangeResult, Vec<String>), MetaError> {
+        let Submission {
+            who,
+            dry_run,
+            expected_epoch,
+        } = submission;
         let catalog = self.cluster.catalog();
         match command {
             AdminCommand::ImportTable {
@@ -305,8 +317,7 @@ impl Controller {
                 operation: ReshardOperation::Remove { shard: name },
                 ..
             } if catalog.external_server_named(&name).is_some() => {
-                self.remove_external_server(who, name, (dry_run, expected_epoch))
-                    .await
+                self.remove_external_server(submission, name).await
             }
             AdminCommand::Reshard {
                 operation,
@@ -314,8 +325,16 @@ impl Controller {
                 limits,
                 external,
             } => {
-                let asked = (operation, auto, limits, external);
-                let request = self.reshard_request(who, asked, (dry_run, expected_epoch))?;
+                let request = reshard::ReshardParams {
+                    rules: self.parse_rules(&operation)?,
+                    operation,
+                    external,
+                    auto,
+                    limits: limits.apply_to(&ReshardLimits::default()),
+                    who: who.to_string(),
+                    dry_run,
+                    expected_epoch,
+                };
                 self.tasks.reshard(request).await
             }
             _ => Err(invalid("this command does not read from the shards")),
@@ -325,9 +344,8 @@ impl Controller {
     /// Removes an external server immediately, even if it is unreachable, because no statement uses it.
     async fn remove_external_server(
         &self,
-        who: &str,
+        submission: Submission<'_>,
         name: String,
-        (dry_run, expected_epoch): (bool, Option<u64>),
     ) -> Result<(ChangeResult, Vec<String>), MetaError> {
         let catalog = self.cluster.catalog();
         let external = catalog.external_server_named(&name).into_iter();
@@ -336,12 +354,7 @@ impl Controller {
             tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
         let notes = notes.collect();
         let change = Change::Catalog(Command::RemoveExternalServer { name });
-        let answer = if dry_run {
-            self.simulate(who, change, expected_epoch).await
-        } else {
-            self.submit_change(who, change, expected_epoch).await
-        };
-        Ok((answer?, notes))
+        Ok((self.apply(submission, change).await?, notes))
     }
 
     /// Waits for the proxies to apply a committed change. Returns a note about those that have not; they
@@ -359,34 +372,18 @@ impl Controller {
         ))
     }
 
-    /// Builds a resharding request, parsing its sharding rules.
-    fn reshard_request(
+    /// Parses the sharding rules of an operation, if it has any.
+    fn parse_rules(
         &self,
-        who: &str,
-        (operation, auto, limits, external): (
-            ReshardOperation,
-            bool,
-            LimitChange,
-            ExternalServerOptions,
-        ),
-        (dry_run, expected_epoch): (bool, Option<u64>),
-    ) -> Result<reshard::ReshardParams, MetaError> {
-        let asked = match &operation {
-            ReshardOperation::Rules { tables } => tables.clone(),
-            _ => Vec::new(),
+        operation: &ReshardOperation,
+    ) -> Result<Vec<(Rule, TableRule)>, MetaError> {
+        let ReshardOperation::Rules { tables } = operation else {
+            return Ok(Vec::new());
         };
-        let read = |r: TableRule| Ok((self.cluster.parse_clause(&r.clause)?, r));
-        let rules: Result<Vec<_>, MetaError> = asked.into_iter().map(read).collect();
-        Ok(reshard::ReshardParams {
-            operation,
-            rules: rules?,
-            external,
-            auto,
-            limits: limits.apply_to(&ReshardLimits::default()),
-            who: who.to_string(),
-            dry_run,
-            expected_epoch,
-        })
+        tables
+            .iter()
+            .map(|table| Ok((self.cluster.parse_clause(&table.clause)?, table.clone())))
+            .collect()
     }
 
     /// Refuses a cutover of a paused job, which would appear to be accepted and then wait forever.
@@ -427,16 +424,15 @@ impl Controller {
     /// Dry run: applies the change to a copy of the state, using the same code as the metadata service.
     async fn simulate(
         &self,
-        who: &str,
+        submission: Submission<'_>,
         change: Change,
-        expected_epoch: Option<u64>,
     ) -> Result<ChangeResult, MetaError> {
         let mut state = self.meta().state().await?;
         let proposal = Proposal {
             request: "dry run".to_string(),
-            who: who.to_string(),
+            who: submission.who.to_string(),
             at_ms: 0,
-            expected_epoch,
+            expected_epoch: submission.expected_epoch,
             change,
         };
         match state.apply(&proposal) {
@@ -445,12 +441,20 @@ impl Controller {
         }
     }
 
-    async fn submit_change(
+    /// Submits a change, or simulates it in a dry run.
+    async fn apply(
         &self,
-        who: &str,
+        submission: Submission<'_>,
         change: Change,
-        expected_epoch: Option<u64>,
     ) -> Result<ChangeResult, MetaError> {
+        let Submission {
+            who,
+            dry_run,
+            expected_epoch,
+        } = submission;
+        if dry_run {
+            return self.simulate(submission, change).await;
+        }
         let catalog = self.cluster.catalog();
         if let Change::Catalog(put @ Command::PutShard { name, host, port }) = &change
             && catalog.shard_named(name).is_none()
@@ -500,16 +504,20 @@ impl Controller {
                 force,
                 external,
             } => {
-                notes = self
-                    .validate_server((&name, &host, port), (force, external))
-                    .await?;
+                let findings = self.probe_server(&name, &host, port, external).await?;
+                if !force {
+                    new_server::refuse_critical(&findings)?;
+                }
+                notes = new_server::notes(&findings);
                 put_server(name, host, port, external)
             }
             AdminCommand::PutPostgresShard { shard } => {
                 return self.admit_postgres(shard, dry_run).await;
             }
             AdminCommand::DisableShard { name, disabled } => {
-                self.check_not_last_enabled(&name, disabled)?;
+                if disabled {
+                    self.check_not_last_enabled(&name)?;
+                }
                 Change::Catalog(Command::DisableShard { name, disabled })
             }
             AdminCommand::PutRule {
@@ -580,10 +588,10 @@ impl Controller {
         Ok(reshard_step(job, ReshardStep::SetLimits(limits)))
     }
 
-    fn check_not_last_enabled(&self, name: &str, disabled: bool) -> Result<(), MetaError> {
+    fn check_not_last_enabled(&self, name: &str) -> Result<(), MetaError> {
         let catalog = self.cluster.catalog();
         let mut others = catalog.shards.values().filter(|s| s.name != name);
-        if disabled && others.all(|s| s.disabled) {
+        if others.all(|s| s.disabled) {
             return Err(invalid(
                 "cannot disable the last shard that accepts new tables",
             ));

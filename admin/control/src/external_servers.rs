@@ -3,12 +3,12 @@
 //! cluster.
 
 use crate::connection::PROBE_TIMEOUT;
-use crate::{Cluster, ShardConfig, drift, probe};
+use crate::{Cluster, ShardConfig, ShardTiming, drift, probe};
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, Shard};
 use shard::account::ManagementConn;
 use shard::health::start_checks;
-use shard::{HealthTiming, Login, ServerKind, ShardHandle, Timeouts};
+use shard::{Login, ServerKind, ShardHandle};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(crate) fn sync_handles<'a>(
     cluster: &Cluster,
     catalog: &Catalog,
     account: impl Fn(&str) -> Option<&'a ShardConfig>,
-    timing: (Timeouts, HealthTiming),
+    timing: ShardTiming,
 ) {
     let known = cluster.shards.external_servers();
     let mut now = HashMap::new();
@@ -62,10 +62,10 @@ fn monitored_handle(
     account: &ShardConfig,
     external: &Shard,
     kind: &ServerKind,
-    (timeouts, checks): (Timeouts, HealthTiming),
+    timing: ShardTiming,
 ) -> Result<ShardHandle, String> {
     let mut login = account
-        .privileged_login(timeouts)
+        .privileged_login(timing.timeouts)
         .map_err(|e| e.to_string())?;
     let (host, port) = external.primary().address();
     login.shard = external.name.as_str().into();
@@ -76,7 +76,12 @@ fn monitored_handle(
         manager: None,
         health: Arc::default(),
     };
-    start_checks(&handle.health, login, kind.for_external_server(), checks);
+    start_checks(
+        &handle.health,
+        login,
+        kind.for_external_server(),
+        timing.health,
+    );
     Ok(handle)
 }
 

@@ -85,21 +85,21 @@ async fn add(
     port: u16,
     zone: &str,
 ) -> Result<(Change, Vec<String>), MetaError> {
-    let command = |provision| {
+    let command = |admission: Admission| {
         Command::Instance(InstanceCommand::Add {
             shard: shard.to_string(),
             host: host.to_string(),
             port,
             zone: zone.to_string(),
-            provision,
+            provision: admission == Admission::Provision,
         })
     };
     let catalog = cluster.catalog();
     // What the catalog refuses needs no connection.
-    catalog.apply(&command(false))?;
+    catalog.apply(&command(Admission::Adopt))?;
     let found = catalog.shard_named(shard);
     let found = found.ok_or_else(|| Rejected::Missing(format!("shard {shard}")))?;
-    let checked = check_server(cluster, &catalog, found, (host, port)).await;
+    let checked = check_server(cluster, &catalog, found, host, port).await;
     let (admission, mut notes) = checked.map_err(|errors| {
         let list = errors.join("\n  - ");
         refused(format!(
@@ -110,8 +110,7 @@ async fn add(
     if !catalog.has_replicas() {
         notes.extend(first_replica_notes.await);
     }
-    let command = command(admission == Admission::Provision);
-    Ok((Change::Catalog(command), notes))
+    Ok((Change::Catalog(command(admission)), notes))
 }
 
 /// Checks a prospective replica and its primary. Returns the decision with warnings, or all errors.
@@ -119,7 +118,8 @@ async fn check_server(
     cluster: &Cluster,
     catalog: &Catalog,
     shard: &Shard,
-    address: (&str, u16),
+    host: &str,
+    port: u16,
 ) -> Result<(Admission, Vec<String>), Vec<String>> {
     let login = (cluster.logins)(&shard.name).map_err(|why| vec![why.to_string()])?;
     let unreadable = |name: &str, why: &str| {
@@ -128,9 +128,9 @@ async fn check_server(
             "{name}: cannot check it with the management account {user}: {why}"
         )]
     };
-    let name = format!("{}:{}", address.0, address.1);
+    let name = format!("{host}:{port}");
     // Read before the primary, so that the primary has all that the server has replicated from it.
-    let new = ServerFacts::read(&login, name.clone(), address).await;
+    let new = ServerFacts::read(&login, name.clone(), host, port).await;
     let new = new.map_err(|why| unreadable(&name, &why))?;
     let mut members = Vec::new();
     let mut warnings = Vec::new();
@@ -154,10 +154,11 @@ async fn check_server(
     let admission = checks::admission(catalog, shard, &new, primary);
     let mut errors = Vec::from_iter(admission.clone().err().map(|why| new.about(&why)));
     if shard.replication.failover != FailoverMode::External {
-        let provisions = admission == Ok(Admission::Provision);
-        errors.extend(checks::differences(&new, &members, provisions));
+        // A refused server is checked only for what every replica needs.
+        let planned = admission.clone().unwrap_or(Admission::Adopt);
+        errors.extend(checks::differences(&new, &members, planned));
         for server in [&new, primary] {
-            errors.extend(checks::wrong_settings(server, provisions));
+            errors.extend(checks::wrong_settings(server, planned));
             warnings.extend(checks::risky_settings(server));
         }
     }

@@ -63,5 +63,7 @@ pub use history::ClusterHistory;
 pub use import::ImportHandler;
 pub use reshard::advice::advise;
 pub use sampling::Literals;
-pub use shard_config::{CredentialsError, PostgresConfig, ShardConfig, instance_logins};
+pub use shard_config::{
+    CredentialsError, PostgresConfig, ShardConfig, ShardTiming, instance_logins,
+};
 pub use statistics::KillError;

@@ -4,7 +4,7 @@ pub(crate) mod admission;
 pub mod primary_watcher;
 
 use crate::connection::PROBE_TIMEOUT;
-use crate::{Cluster, PostgresConfig};
+use crate::{Cluster, PostgresConfig, ShardConfig};
 use admin_types::report::{Finding, Severity};
 use catalog::{PostgresServers, Shard};
 use futures_util::future::join_all;
@@ -38,17 +38,20 @@ impl<'a> Logins<'a> {
     pub(crate) fn manager(
         self,
         name: &str,
-        address: (&str, u16),
+        host: &str,
+        port: u16,
         database: &str,
         timeouts: Timeouts,
     ) -> Result<Login, String> {
         let missing = "this proxy has no account for PostgreSQL: add [postgres] to the configuration of \
             every proxy";
-        let login = self
-            .config
-            .ok_or(missing)?
-            .account(name, address)
-            .privileged_login(timeouts);
+        let account = ShardConfig {
+            name: name.to_string(),
+            host: host.to_string(),
+            port,
+            ..self.config.ok_or(missing)?.account()
+        };
+        let login = account.privileged_login(timeouts);
         let adapter = PostgresAdapter {
             database: database.to_string(),
             catalog: self.meta.watch(),
@@ -61,15 +64,11 @@ impl<'a> Logins<'a> {
     }
 
     /// Like [`Self::manager`], for a check that must not take long.
-    fn for_check(
-        self,
-        name: &str,
-        (host, port): &Address,
-        database: &str,
-    ) -> Result<Login, String> {
+    fn for_check(self, name: &str, host: &str, port: u16, database: &str) -> Result<Login, String> {
         self.manager(
             name,
-            (host, *port),
+            host,
+            port,
             database,
             Timeouts::connecting_within(PROBE_TIMEOUT),
         )
@@ -82,13 +81,13 @@ async fn inspect_hosts(
     name: &str,
     servers: &PostgresServers,
 ) -> Vec<Result<Inspection, String>> {
-    let inspect = async |address| {
-        let login = Logins::of(cluster).for_check(name, address, &servers.database)?;
+    let inspections = servers.hosts.iter().map(|(host, port)| async move {
+        let login = Logins::of(cluster).for_check(name, host, *port, &servers.database)?;
         check::inspect(&login, &servers.database, login.timeouts.connect)
             .await
             .map_err(|error| error.to_string())
-    };
-    join_all(servers.hosts.iter().map(inspect)).await
+    });
+    join_all(inspections).await
 }
 
 /// Returns the one writable host with its inspection, or what each host is instead.

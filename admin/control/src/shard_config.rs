@@ -2,7 +2,7 @@
 
 use catalog::Capability;
 use serde::Deserialize;
-use shard::{Login, Timeouts};
+use shard::{HealthTiming, Login, Timeouts};
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -76,12 +76,9 @@ impl std::fmt::Debug for PostgresConfig {
 }
 
 impl PostgresConfig {
-    /// Returns the account for the shard `name` at an address.
-    pub fn account(&self, name: &str, (host, port): (&str, u16)) -> ShardConfig {
+    /// Returns the account, without a shard name or an address.
+    pub fn account(&self) -> ShardConfig {
         ShardConfig {
-            name: name.to_string(),
-            host: host.to_string(),
-            port,
             manager_user: self.manager_user.clone(),
             manager_password: self.manager_password.clone(),
             manager_password_file: self.manager_password_file.clone(),
@@ -89,6 +86,15 @@ impl PostgresConfig {
             ..ShardConfig::default()
         }
     }
+}
+
+/// Connection timeouts and health check intervals for shards.
+#[derive(Debug, Clone, Copy)]
+pub struct ShardTiming {
+    /// Timeouts for shard connections.
+    pub timeouts: Timeouts,
+    /// Health check intervals.
+    pub health: HealthTiming,
 }
 
 fn mysql_port() -> u16 {
@@ -120,7 +126,8 @@ fn read_password(text: &str, file: Option<&Path>) -> Result<String, CredentialsE
 pub fn instance_logins(
     accounts: &[ShardConfig],
     new_shards: Option<&ShardConfig>,
-    (postgres, meta): (Option<&PostgresConfig>, Arc<dyn meta_client::MetaService>),
+    postgres: Option<&PostgresConfig>,
+    meta: Arc<dyn meta_client::MetaService>,
 ) -> ha::LoginSource {
     let login = |config: &ShardConfig| {
         let login = config.privileged_login(Timeouts::default());
@@ -138,7 +145,7 @@ pub fn instance_logins(
         .collect();
     let missing = || Err(ha::NoInstanceLogin::NotConfigured);
     let default = new_shards.map_or_else(missing, login);
-    let postgres = postgres.map_or_else(missing, |config| login(&config.account("", ("", 0))));
+    let postgres = postgres.map_or_else(missing, |config| login(&config.account()));
     Arc::new(move |shard| {
         let is_native = meta
             .watch()

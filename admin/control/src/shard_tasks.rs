@@ -173,7 +173,9 @@ impl ShardTasks {
     /// Inspects a server that is to become a new shard or a shard's replacement.
     pub(crate) fn probe(
         &self,
-        (name, host, port): (&str, &str, u16),
+        name: &str,
+        host: &str,
+        port: u16,
         as_external: bool,
     ) -> BoxFuture<Vec<Finding>> {
         let Some(account) = self.account(name, host, port) else {

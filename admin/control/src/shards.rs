@@ -5,8 +5,8 @@ use crate::accounts::OwnAccounts;
 use crate::connection::CONCURRENT_SHARDS_MAX;
 use crate::postgres::Logins;
 use crate::{
-    Cluster, Controller, CredentialsError, PostgresConfig, ShardConfig, external_servers,
-    name_case, ownership, provisioning,
+    Cluster, Controller, CredentialsError, PostgresConfig, ShardConfig, ShardTiming,
+    external_servers, name_case, ownership, provisioning,
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::{Capability, Catalog};
@@ -77,12 +77,11 @@ fn handle(
     timeouts: Timeouts,
     own: &OwnAccounts,
 ) -> Result<ShardHandle, OpenShardsError> {
-    handle_for(
-        account.privileged_login(timeouts)?,
-        !account.manager_user.is_empty(),
-        shard,
-        own,
-    )
+    let handle = primary_handle(account.privileged_login(timeouts)?, shard);
+    if account.manager_user.is_empty() {
+        return Ok(handle);
+    }
+    with_own_account(handle, own)
 }
 
 /// Creates a handle for the primary of a PostgreSQL shard.
@@ -96,45 +95,36 @@ fn postgres_handle(
         .postgres
         .as_ref()
         .map_or("", |servers| &servers.database);
-    let manager = logins.manager(&shard.name, shard.primary().address(), database, timeouts);
-    handle_for(manager.map_err(OpenShardsError::Setup)?, true, shard, own)
+    let (host, port) = shard.primary().address();
+    let manager = logins.manager(&shard.name, host, port, database, timeouts);
+    let manager = manager.map_err(OpenShardsError::Setup)?;
+    with_own_account(primary_handle(manager, shard), own)
 }
 
-fn handle_for(
-    mut privileged: shard::Login,
-    is_manager: bool,
-    shard: &catalog::Shard,
+fn primary_handle(mut login: shard::Login, shard: &catalog::Shard) -> ShardHandle {
+    let (host, port) = shard.primary().address();
+    login.term = PrimaryTerm::new(shard.term);
+    login.term.set_marked(shard.replication.is_marked);
+    login.shard = shard.name.as_str().into();
+    login.host = host.into();
+    login.port = port;
+    ShardHandle {
+        login,
+        manager: None,
+        health: Arc::default(),
+    }
+}
+
+/// Makes a handle's login its management account, and runs statements with the proxy's own account.
+fn with_own_account(
+    handle: ShardHandle,
     own: &OwnAccounts,
 ) -> Result<ShardHandle, OpenShardsError> {
-    let name = &*shard.name;
-    let (host, port) = shard.primary().address();
-    privileged.term = PrimaryTerm::new(shard.term);
-    privileged.term.set_marked(shard.replication.is_marked);
-    privileged.shard = name.into();
-    privileged.host = host.into();
-    privileged.port = port;
-    let (login, manager) = if !is_manager {
-        (privileged, None)
-    } else {
-        (
-            own.login(&privileged).map_err(OpenShardsError::Setup)?,
-            Some(privileged),
-        )
-    };
     Ok(ShardHandle {
-        login,
-        manager,
-        health: Arc::default(),
+        login: own.login(&handle.login).map_err(OpenShardsError::Setup)?,
+        manager: Some(handle.login),
+        health: handle.health,
     })
-}
-
-/// Connection timeouts and health check intervals for shards.
-#[derive(Debug, Clone, Copy)]
-pub struct ShardTiming {
-    /// Timeouts for shard connections.
-    pub timeouts: Timeouts,
-    /// Health check intervals.
-    pub health: HealthTiming,
 }
 
 /// True if a new shard must wait: shards join one at a time, and running proxies copy the reference tables to
@@ -217,32 +207,32 @@ pub async fn open(
     identify_cluster(&*meta, configured, timing.timeouts).await?;
     let mut shards = HashMap::new();
     let mut unchecked = Vec::new();
-    for s in configured {
+    for entry in configured {
         let current = meta.watch().borrow().clone();
-        if is_ignored_entry(&current, &s.name) {
+        if is_ignored_entry(&current, &entry.name) {
             continue;
         }
-        if current.shard_named(&s.name).is_none() {
+        if current.shard_named(&entry.name).is_none() {
             // A new shard copies its schema from the earlier ones.
             check_all_owned(&mut unchecked, &current).await?;
-            if !s.manager_user.is_empty() {
+            if !entry.manager_user.is_empty() {
                 // Check before anything is created on the server or published in the catalog.
-                check_ownership(&s.privileged_login(timing.timeouts)?, &current).await?;
+                check_ownership(&entry.privileged_login(timing.timeouts)?, &current).await?;
             }
         }
-        if waits_to_join(&current, &s.name) {
-            deferred.push(s.clone());
+        if waits_to_join(&current, &entry.name) {
+            deferred.push(entry.clone());
             continue;
         }
         // The catalog's address overrides the configuration file's, because the shard may have moved.
-        let known = current.shard_named(&s.name);
+        let known = current.shard_named(&entry.name);
         let has_replicas = known.is_some_and(|k| !k.replicas().is_empty());
         let catalog = match known.map(|k| k.primary().address()) {
-            Some(at) if has_replicas || at == (&*s.host, s.port) => current,
+            Some(at) if has_replicas || at == (&*entry.host, entry.port) => current,
             Some((host, port)) if !just_started => {
                 tracing::warn!(
-                    shard = s.name,
-                    configured = format!("{}:{}", s.host, s.port),
+                    shard = entry.name,
+                    configured = format!("{}:{}", entry.host, entry.port),
                     used = format!("{host}:{port}"),
                     "the catalog has a different address for this shard than the configuration; shardctl \
                      shard add changes it"
@@ -250,12 +240,12 @@ pub async fn open(
                 current
             }
             _ => {
-                let name = s.name.clone();
-                let host = s.host.clone();
-                let port = s.port;
+                let name = entry.name.clone();
+                let host = entry.host.clone();
+                let port = entry.port;
                 let put = catalog::Command::PutShard { name, host, port };
-                if !current.databases.is_empty() && current.shard_named(&s.name).is_none() {
-                    let login = s.privileged_login(timing.timeouts)?;
+                if !current.databases.is_empty() && current.shard_named(&entry.name).is_none() {
+                    let login = entry.privileged_login(timing.timeouts)?;
                     let copied = provisioning::copy_schema(&login, &current, &shards).await;
                     copied.map_err(OpenShardsError::Setup)?;
                 }
@@ -263,12 +253,12 @@ pub async fn open(
             }
         };
         let mut all = catalog.shards.values().chain(catalog.joining.values());
-        let Some(shard) = all.find(|known| known.name == s.name) else {
+        let Some(shard) = all.find(|known| known.name == entry.name) else {
             continue;
         };
-        let handle = handle(s, shard, timing.timeouts, own)?;
+        let handle = handle(entry, shard, timing.timeouts, own)?;
         unchecked.extend(handle.manager.clone());
-        shards.insert(s.name.clone(), handle);
+        shards.insert(entry.name.clone(), handle);
     }
     let catalog = meta.watch().borrow().clone();
     check_all_owned(&mut unchecked, &catalog).await?;
@@ -278,7 +268,9 @@ pub async fn open(
         })
         .await;
     let kind = initial_server_kind(&*meta, &shards).await;
-    let mut handles = configured.iter().filter_map(|s| shards.get(&s.name));
+    let mut handles = configured
+        .iter()
+        .filter_map(|entry| shards.get(&entry.name));
     // The others are compared with the first server that is admitted, so that one must not depend on timing.
     for handle in handles.by_ref() {
         watch_health(handle, &kind, timing.health).await;
@@ -436,12 +428,11 @@ impl CatalogWatcher {
                 self.attach_shard(s).await;
             }
             self.release_removed(&catalog);
-            let timing = (self.timing.timeouts, self.timing.health);
             external_servers::sync_handles(
                 &self.cluster,
                 &catalog,
                 |name| self.account(name),
-                timing,
+                self.timing,
             );
             loop {
                 let reached = self.cluster.proxy.epoch();
@@ -527,25 +518,25 @@ impl CatalogWatcher {
         own.or(self.new_shards.as_ref())
     }
 
-    async fn attach_shard(&self, s: &catalog::Shard) {
+    async fn attach_shard(&self, shard: &catalog::Shard) {
         let known = self.cluster.shards.all();
-        let at = s.primary().address();
+        let (host, port) = shard.primary().address();
         // A new primary refuses connections until its promotion is complete.
-        let is_promoting = s.replication.change.is_some() && known.contains_key(&s.name);
-        if is_promoting || known.get(&s.name).is_some_and(|h| h.is_current(s)) {
+        let is_promoting = shard.replication.change.is_some() && known.contains_key(&shard.name);
+        if is_promoting || known.get(&shard.name).is_some_and(|h| h.is_current(shard)) {
             return;
         }
-        let opened = match self.account(&s.name) {
-            _ if !s.has(Capability::NativeSql) => postgres_handle(
+        let opened = match self.account(&shard.name) {
+            _ if !shard.has(Capability::NativeSql) => postgres_handle(
                 Logins::of(&self.cluster),
-                s,
+                shard,
                 self.timing.timeouts,
                 &self.own,
             ),
-            Some(account) => handle(account, s, self.timing.timeouts, &self.own),
+            Some(account) => handle(account, shard, self.timing.timeouts, &self.own),
             None => {
                 return tracing::warn!(
-                    shard = s.name,
+                    shard = shard.name,
                     "no account for this shard: add it to the configuration"
                 );
             }
@@ -557,18 +548,18 @@ impl CatalogWatcher {
                         ownership::refuse_foreign(manager, &self.cluster.catalog()).await
                 {
                     tracing::error!(
-                        shard = s.name,
+                        shard = shard.name,
                         error,
                         "refusing to use the shard at this address"
                     );
                     return;
                 }
-                tracing::info!(shard = s.name, host = at.0, port = at.1, "using shard");
+                tracing::info!(shard = shard.name, host, port, "using shard");
                 prepare_account(&handle, &self.own, &self.service).await;
                 watch_health(&handle, &self.cluster.shards.kind, self.timing.health).await;
-                self.cluster.shards.put(&s.name, handle);
+                self.cluster.shards.put(&shard.name, handle);
             }
-            Err(error) => tracing::warn!(shard = s.name, %error, "cannot use the shard"),
+            Err(error) => tracing::warn!(shard = shard.name, %error, "cannot use the shard"),
         }
     }
 }

@@ -34,6 +34,13 @@ pub(crate) struct Client {
     pub(crate) format: Format,
 }
 
+/// Whether a request can be sent again after it may have been executed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestKind {
+    Read,
+    Change,
+}
+
 fn to_cli_error(error: HttpError, has_tls: bool) -> CliError {
     let code = match &error {
         HttpError::NoResponse { .. } | HttpError::Refused(MetaError::Unknown(_)) => 3,
@@ -134,7 +141,7 @@ impl Client {
         limit: Duration,
     ) -> Result<T, CliError> {
         let request = async |at: &str| self.http.get(at, path, limit).await;
-        self.send(true, request).await
+        self.send(RequestKind::Read, request).await
     }
 
     pub(crate) async fn post<B: Serialize, T: DeserializeOwned>(
@@ -153,13 +160,13 @@ impl Client {
         timeout: Duration,
     ) -> Result<T, CliError> {
         let request = async |at: &str| self.http.post(at, path, body, timeout).await;
-        self.send(false, request).await
+        self.send(RequestKind::Change, request).await
     }
 
     /// Tries the endpoints in turn. A change that may have been executed is not sent again.
     async fn send<T>(
         &self,
-        is_read: bool,
+        kind: RequestKind,
         request: impl AsyncFn(&str) -> Result<T, HttpError>,
     ) -> Result<T, CliError> {
         let first = self.preferred.load(Ordering::Relaxed);
@@ -178,7 +185,7 @@ impl Client {
                 }
                 Err(error) => error,
             };
-            let may_retry = is_read || matches!(error, HttpError::NotSent { .. });
+            let may_retry = kind == RequestKind::Read || matches!(error, HttpError::NotSent { .. });
             let error = to_cli_error(error, self.has_tls);
             errors.push(error.text);
             code = error.code;

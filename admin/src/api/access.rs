@@ -3,7 +3,8 @@
 use super::{ApiError, App, api_error};
 use crate::caller::{Caller, Identity};
 use crate::host_check::is_local;
-use crate::passwords::LoginRefusal;
+use crate::login_log::LoginLog;
+use crate::passwords::{LoginRefusal, Passwords};
 use crate::role::{Tokens, required_for_request};
 use axum::Json;
 use axum::extract::{ConnectInfo, Request, State};
@@ -26,6 +27,14 @@ pub enum ApiAccess {
     Tokens(Tokens),
     /// All requests are refused, because no token is configured.
     Closed,
+}
+
+/// What the API and the dashboard share to authenticate their callers.
+#[derive(Clone)]
+pub(crate) struct Authentication {
+    pub(crate) access: ApiAccess,
+    pub(crate) passwords: Passwords,
+    pub(crate) login_log: LoginLog,
 }
 
 fn invalid(why: String) -> ApiError {
@@ -68,7 +77,7 @@ async fn authenticate(
     let sent = headers.get(header::AUTHORIZATION);
     let sent = sent.and_then(|v| v.to_str().ok()).unwrap_or_default();
     let credentials = basic_credentials(sent);
-    let checked = match (&app.access, &credentials) {
+    let checked = match (&app.authentication.access, &credentials) {
         (ApiAccess::Closed, _) => {
             let why = "the admin API of this process is disabled: set admin.token_file";
             return Err(invalid(why.to_string()));
@@ -80,7 +89,12 @@ async fn authenticate(
                 "without a token, requests must be sent to 127.0.0.1 with the header {USER_HEADER}"
             )));
         }
-        (_, Some((name, password))) => app.passwords.check(&app.catalog(), name, password).await,
+        (_, Some((name, password))) => {
+            app.authentication
+                .passwords
+                .check(&app.catalog(), name, password)
+                .await
+        }
         (ApiAccess::Open, None) => Ok(Identity::Anonymous),
         (ApiAccess::Tokens(tokens), None) => {
             let role = sent.strip_prefix("Bearer ").and_then(|t| tokens.role_of(t));
@@ -91,7 +105,7 @@ async fn authenticate(
         && !sent.is_empty()
     {
         let name = credentials.as_ref().map_or("", |(name, _)| name.as_str());
-        let log = &app.login_log;
+        let log = &app.authentication.login_log;
         log.record_failure("API", name, client, refusal).await;
     }
     checked.map_err(|refusal| match refusal {

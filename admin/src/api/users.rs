@@ -17,10 +17,11 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 async fn list_users(State(app): State<App>) -> ApiResult<Vec<UserView>> {
     // Read the latest state, so that changes made through another proxy are visible.
     let state = app.controller.meta().state().await.map_err(api_error)?;
-    Ok(Json(state.catalog.users.iter().map(view).collect()))
+    let users = state.catalog.users.iter();
+    Ok(Json(users.map(|(name, user)| view(name, user)).collect()))
 }
 
-fn view((name, user): (&String, &User)) -> UserView {
+fn view(name: &str, user: &User) -> UserView {
     let policy = &user.policy;
     let now_ms = meta_client::clock::now_ms();
     let status = [
@@ -31,8 +32,12 @@ fn view((name, user): (&String, &User)) -> UserView {
         (policy.requires_tls, "requires TLS"),
     ];
     UserView {
-        name: name.clone(),
-        grants: user.grants().iter().map(grant_view).collect(),
+        name: name.to_string(),
+        grants: user
+            .grants()
+            .iter()
+            .map(|(level, privileges)| grant_view(&level, privileges))
+            .collect(),
         roles: user.roles.keys().cloned().collect(),
         status: status
             .iter()
@@ -43,8 +48,8 @@ fn view((name, user): (&String, &User)) -> UserView {
     }
 }
 
-fn grant_view((level, privileges): (GrantLevel, PrivilegeSet)) -> GrantView {
-    let object = match &level {
+fn grant_view(level: &GrantLevel, privileges: PrivilegeSet) -> GrantView {
+    let object = match level {
         GrantLevel::Table(name) => Some(name.table.clone()),
         GrantLevel::Routine(id) => Some(format!(
             "{} {}",

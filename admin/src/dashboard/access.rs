@@ -141,7 +141,7 @@ impl Dashboard {
 
     /// Returns the user who sent a request, or `None` if nobody is logged in.
     fn caller(&self, headers: &HeaderMap) -> Option<Caller> {
-        let identity = match &self.access {
+        let identity = match &self.authentication.access {
             ApiAccess::Closed => return None,
             ApiAccess::Open => Identity::Anonymous,
             ApiAccess::Tokens(_) => self.logins.identity_of(headers)?,
@@ -163,7 +163,7 @@ pub(super) async fn check(
     next: Next,
 ) -> Response {
     let headers = request.headers();
-    match &dashboard.access {
+    match &dashboard.authentication.access {
         ApiAccess::Closed => return dashboard.closed().into_response(),
         ApiAccess::Open if !is_local(headers) => {
             let why =
@@ -230,7 +230,7 @@ pub(super) struct Login {
 
 /// Serves the login form.
 pub(super) async fn form(State(dashboard): State<Dashboard>) -> Response {
-    match dashboard.access {
+    match dashboard.authentication.access {
         ApiAccess::Tokens(_) => dashboard.login("").into_response(),
         ApiAccess::Open | ApiAccess::Closed => Redirect::to("/").into_response(),
     }
@@ -243,11 +243,11 @@ pub(super) async fn log_in(
     headers: HeaderMap,
     Form(login): Form<Login>,
 ) -> Response {
-    let ApiAccess::Tokens(tokens) = &dashboard.access else {
+    let ApiAccess::Tokens(tokens) = &dashboard.authentication.access else {
         return Redirect::to("/").into_response();
     };
     let name = login.name.trim();
-    let log = &dashboard.login_log;
+    let log = &dashboard.authentication.login_log;
     let checked = if !is_same_origin(&headers) {
         Err(LoginRefusal::Invalid)
     } else if login.name.is_empty() {
@@ -256,6 +256,7 @@ pub(super) async fn log_in(
     } else {
         let catalog = dashboard.current_catalog();
         dashboard
+            .authentication
             .passwords
             .check(&catalog, name, &login.password)
             .await

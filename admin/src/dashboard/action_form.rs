@@ -65,14 +65,14 @@ fn number<T: FromStr>(field: &str, text: &str) -> Result<Option<T>, String> {
 }
 
 impl ActionForm {
-    /// Returns the path and the title of the page that has this form.
-    pub(super) fn page(&self) -> (&'static str, &'static str) {
+    /// Returns the path of the page that has this form.
+    pub(super) fn page(&self) -> &'static str {
         match self.kind.as_str() {
-            "reshard" | "job" => ("/jobs", "Jobs"),
-            "switchover" => ("/topology", "Topology"),
-            "backup" => ("/backups", "Backups"),
-            "inspect" => ("/inspection", "Inspection"),
-            _ => ("/", "Overview"),
+            "reshard" | "job" => "/jobs",
+            "switchover" => "/topology",
+            "backup" => "/backups",
+            "inspect" => "/inspection",
+            _ => "/",
         }
     }
 

@@ -7,7 +7,7 @@
 use super::Dashboard;
 use super::access::{audit_name, role, secret};
 use super::action_form::{Action, ActionForm};
-use super::page::{Layout, html};
+use super::page::{Layout, PAGES, html};
 use crate::role::required_for_command;
 use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::instance::ReplicationCommand;
@@ -107,19 +107,20 @@ struct ResultPage {
 fn result_page(
     dashboard: &Dashboard,
     title: &str,
-    (back, back_title): (&'static str, &'static str),
+    back: &'static str,
     result: Result<(String, Vec<String>), String>,
 ) -> Response {
     let (notice, notes) = match result {
         Ok((text, notes)) => (Ok(text), notes),
         Err(why) => (Err(why), Vec::new()),
     };
+    let menu_entry = PAGES.iter().find(|(path, _)| *path == back);
     html(&ResultPage {
         layout: dashboard.layout(title, back),
         notice: Some(notice),
         notes,
         back,
-        back_title,
+        back_title: menu_entry.map_or(back, |(_, title)| *title),
     })
 }
 
@@ -176,8 +177,10 @@ async fn preview_page(
             expected_epoch: None,
         };
         match dashboard.controller.execute(&who, request).await {
-            Ok(response) => { notes = response.notes;
-                            has_passed = true; },
+            Ok(response) => {
+                notes = response.notes;
+                has_passed = true;
+            }
             Err(why) if can_wait(command, &catalog) => cautions.push(format!(
                 "The job cannot cut over right now: {why}. If you confirm, it cuts over as soon as it can."
             )),
@@ -191,14 +194,14 @@ async fn preview_page(
         return StatusCode::INTERNAL_SERVER_ERROR.into_response();
     };
     let response = html(&PreviewPage {
-        layout: dashboard.layout(action.title.clone(), page.0),
+        layout: dashboard.layout(action.title.clone(), page),
         id: id.clone(),
         effect: action.effect,
         facts: action.facts.clone(),
         notes,
         has_passed,
         cautions,
-        back: page.0,
+        back: page,
     });
     dashboard.previews.add(Preview {
         id,
@@ -236,7 +239,7 @@ pub(super) async fn confirm(
     let Some(found) = dashboard.previews.find(&confirmation.preview, &who) else {
         let why = "This preview has expired. Check on the Audit page whether its action was executed, and \
             otherwise submit the form again.";
-        let page = ("/audit", "Audit");
+        let page = "/audit";
         return result_page(&dashboard, "Expired preview", page, Err(why.to_string()));
     };
     // The role may have changed since the preview.
@@ -258,7 +261,7 @@ pub(super) async fn confirm(
         }
         // The result of an inspection is its report.
         Outcome::Done(_) if action.command.is_none() => {
-            return Redirect::to(page.0).into_response();
+            return Redirect::to(page).into_response();
         }
         Outcome::Done(notes) => Ok((action.done.clone(), notes)),
         Outcome::Failed(why) => Err(why),

@@ -63,7 +63,7 @@ impl Dashboard {
             at,
             pages: &PAGES,
             secret: self.logins.form_secret.clone(),
-            has_login: matches!(self.access, ApiAccess::Tokens(_)),
+            has_login: matches!(self.authentication.access, ApiAccess::Tokens(_)),
             role: super::access::role().name(),
             person: super::access::person().unwrap_or_default(),
             warnings: Vec::new(),

@@ -226,23 +226,23 @@ impl PartitionData<'_> {
         cells
     }
 
-    fn row(&self, m: &PartitionStats<'_>, sum: PartitionLoad) -> PartitionRow {
-        let p = m.partition;
-        let load = m.load;
+    fn row(&self, measured: &PartitionStats<'_>, sum: PartitionLoad) -> PartitionRow {
+        let partition = measured.partition;
+        let load = measured.load;
         // Servers report sizes per table, not per partition.
-        let shared = match m.partitions_on_shard {
+        let shared = match measured.partitions_on_shard {
             0 | 1 => String::new(),
             n => format!(" ({n} partitions)"),
         };
         let size = |of: fn((u64, u64)) -> String| {
-            let text = m.size.map(|s| of(s) + &shared);
+            let text = measured.size.map(|s| of(s) + &shared);
             text.unwrap_or("–".to_string())
         };
         PartitionRow {
-            name: p.name.clone(),
-            bounds: bounds(&p.bounds),
-            shard: self.catalog.shard_name(p.shard).to_string(),
-            color: self.color(p.shard),
+            name: partition.name.clone(),
+            bounds: bounds(&partition.bounds),
+            shard: self.catalog.shard_name(partition.shard).to_string(),
+            color: self.color(partition.shard),
             share: formatting::percent(load.reads + load.writes, sum.reads + sum.writes),
             reads: formatting::count(load.reads),
             writes: formatting::count(load.writes),

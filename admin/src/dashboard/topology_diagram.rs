@@ -207,11 +207,11 @@ fn columns(rows: &[ShardRow<'_>]) -> BTreeMap<String, Column> {
 }
 
 impl Diagram {
-    fn add_node(&mut self, x: usize, y: usize, node: &Node) {
+    fn add_node(&mut self, left: usize, top: usize, node: &Node) {
         let name_chars = if node.role.is_empty() { 19 } else { 12 };
         self.nodes.push(PlacedNode {
-            x,
-            y,
+            x: left,
+            y: top,
             tooltip: format!("{}: {}", node.name, node.detail),
             node: Node {
                 name: shorten(&node.name, name_chars),
@@ -222,23 +222,23 @@ impl Diagram {
     }
 
     /// Draws a frame of nodes at the top. Returns its right and bottom edges.
-    fn add_tier(&mut self, x: usize, caption: &str, nodes: &[Node]) -> (usize, usize) {
+    fn add_tier(&mut self, frame_left: usize, caption: &str, nodes: &[Node]) -> (usize, usize) {
         for (n, node) in nodes.iter().enumerate() {
-            let left = x + GAP + (n % PER_LINE) * STEP;
+            let left = frame_left + GAP + (n % PER_LINE) * STEP;
             let top = 1 + CAPTION + (n / PER_LINE) * (NODE_HEIGHT + GAP);
             self.add_node(left, top, node);
         }
         let width = nodes.len().clamp(1, PER_LINE) * STEP + GAP;
         let height = CAPTION + nodes.len().div_ceil(PER_LINE).max(1) * (NODE_HEIGHT + GAP);
         self.frames.push(Frame {
-            x,
+            x: frame_left,
             y: 1,
             width,
             height,
             caption: caption.to_string(),
             class: "tier",
         });
-        (x + width, 1 + height)
+        (frame_left + width, 1 + height)
     }
 
     /// Draws the shards and their zones from `top` down. `trunk_top` is the bottom edge of the proxies.
@@ -296,22 +296,22 @@ impl Diagram {
         self.height = bottom + 1;
     }
 
-    /// Draws a shard's instances into its frame at `(x, y)`, with the arrows that lead to them.
+    /// Draws a shard's instances into its frame, with the arrows that lead to them.
     fn add_instances(
         &mut self,
         row: &ShardRow<'_>,
         columns: &BTreeMap<String, Column>,
-        x: usize,
-        y: usize,
+        frame_left: usize,
+        frame_top: usize,
         trunk_top: usize,
     ) {
-        let top = y + CAPTION;
+        let top = frame_top + CAPTION;
         let mut lefts = Vec::new();
         for (n, instance) in row.instances.iter().enumerate() {
             let earlier = row.instances.iter().take(n);
             let slot = earlier.filter(|i| i.zone == instance.zone).count();
             let offset = columns.get(&instance.zone).map_or(0, |c| c.offset);
-            let left = x + GAP + offset + slot * STEP;
+            let left = frame_left + GAP + offset + slot * STEP;
             self.add_node(left, top, &instance_node(row.shard, instance));
             lefts.push(left);
         }
@@ -321,7 +321,7 @@ impl Diagram {
         let from = lefts[primary];
         let bottom = top + NODE_HEIGHT;
         let entry = from + NODE_WIDTH - 20;
-        let branch = y - ROW_GAP / 2;
+        let branch = frame_top - ROW_GAP / 2;
         self.arrows.push(Arrow {
             line: format!("M{TRUNK_X} {trunk_top}V{branch}H{entry}V{}", top - 4),
             x: entry,

@@ -189,7 +189,15 @@ impl RuleProposal {
             let mut comments = vec![self.reason(at)];
             for (key, widened) in self.undeclared_keys(at) {
                 let is_colocated = colocated.contains(&(node.table.name.clone(), key.name.clone()));
-                let (mode, comment) = declaration(key, widened.is_some(), is_colocated);
+                let (mode, comment) = if is_colocated {
+                    (ForeignKeyMode::Colocated, colocated_comment(key))
+                } else {
+                    let is_candidate = widened.is_some();
+                    (
+                        ForeignKeyMode::NotEnforced,
+                        unenforced_comment(key, is_candidate),
+                    )
+                };
                 let declared = &mut rule.options.foreign_keys;
                 let columns = key.columns.clone();
                 declared.retain(|old| old.columns != columns);
@@ -231,20 +239,18 @@ impl RuleProposal {
     }
 }
 
-/// Chooses the declaration for a foreign key that would cross shards, and explains it.
-fn declaration(
-    key: &ForeignKey,
-    is_candidate: bool,
-    is_colocated: bool,
-) -> (ForeignKeyMode, String) {
+/// Explains why a foreign key is declared COLOCATED.
+fn colocated_comment(key: &ForeignKey) -> String {
+    format!(
+        "{}: each row must have the sharding key of its row in {}, as all sampled rows do.",
+        key.name, key.table.table
+    )
+}
+
+/// Explains why a foreign key that would cross shards is declared NOT ENFORCED.
+fn unenforced_comment(key: &ForeignKey, is_candidate: bool) -> String {
     let name = &key.name;
     let parent = &key.table.table;
-    if is_colocated {
-        let comment = format!(
-            "{name}: each row must have the sharding key of its row in {parent}, as all sampled rows do."
-        );
-        return (ForeignKeyMode::Colocated, comment);
-    }
     let mut comment =
         format!("{name} is no longer enforced: its rows in {parent} may be on other shards.");
     if is_candidate {
@@ -254,7 +260,7 @@ fn declaration(
     if key.changes_rows() {
         comment += " Add WITHOUT CASCADE once the application no longer relies on its referential actions.";
     }
-    (ForeignKeyMode::NotEnforced, comment)
+    comment
 }
 
 /// Explains why a large table has no possible sharding key.

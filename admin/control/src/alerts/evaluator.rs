@@ -71,7 +71,7 @@ impl Evaluator {
         let found = self.inspections.critical(cluster, config, now_ms).await;
         out.extend(found.iter().map(|f| {
             let text = format!("{}; {}", f.text, f.advice);
-            condition("InspectionCritical", f.subject.clone(), true, text)
+            critical("InspectionCritical", f.subject.clone(), text)
         }));
         // No pending period: the proxy has failed several polls already and soon leaves the list.
         let mut silent = self.unresponsive_proxies(&counters, now_ms);
@@ -79,7 +79,7 @@ impl Evaluator {
         for lost in crate::responsiveness::lost_proxies(cluster) {
             silent.retain(|known| known.subject != lost.subject);
             let text = format!("{}; {}", lost.text, lost.advice);
-            silent.push(condition("ProxySilent", lost.subject, true, text));
+            silent.push(critical("ProxySilent", lost.subject, text));
         }
         out.extend(silent);
         out
@@ -108,7 +108,7 @@ impl Evaluator {
         };
         let missed = missed.map(|(name, _)| {
             let subject = format!("proxy {name}");
-            condition("ProxySilent", subject, true, text(name))
+            critical("ProxySilent", subject, text(name))
         });
         missed.collect()
     }
@@ -119,7 +119,7 @@ fn shards(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
         if handle.health.status() != HealthStatus::Up {
             let why = handle.health.detail().error;
             let text = format!("the shard does not respond: {why}; statements that need it fail");
-            out.push(condition("ShardDown", format!("shard {name}"), true, text));
+            out.push(critical("ShardDown", format!("shard {name}"), text));
         }
     }
 }
@@ -133,12 +133,10 @@ fn replication(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
         for problem in &report.problems {
             let kind = problem.kind;
             let subject = problem.subject(shard);
-            out.push(condition(
-                kind.name(),
-                subject,
-                kind.is_critical(),
-                &problem.text,
-            ));
+            out.push(AlertCondition {
+                critical: kind.is_critical(),
+                ..warning(kind.name(), subject, &problem.text)
+            });
         }
     }
 }
@@ -149,7 +147,7 @@ fn overload(cluster: &Cluster) -> Option<AlertCondition> {
     Some(AlertCondition {
         // Even a brief overload is remembered for this long.
         pending_ms: peers::LATENCY_WINDOW.as_millis() as u64,
-        ..condition("ClusterOverloaded", found.subject, false, text)
+        ..warning("ClusterOverloaded", found.subject, text)
     })
 }
 
@@ -166,12 +164,7 @@ fn pools(counters: &CounterList, out: &mut Vec<AlertCondition>) {
             "{n} statements are waiting for a connection to the shard: long transactions hold the whole \
              pool (see SHOW PROXY SESSIONS), or the server's max_connections is too low"
         );
-        out.push(condition(
-            "PoolExhausted",
-            format!("shard {shard}"),
-            false,
-            text,
-        ));
+        out.push(warning("PoolExhausted", format!("shard {shard}"), text));
     }
 }
 
@@ -187,7 +180,7 @@ fn tasks(counters: &CounterList, out: &mut Vec<AlertCondition>) {
                 "the task panicked and was restarted (restarts: {restarts}); report a bug with the proxy's \
                  log"
             );
-            out.push(condition("BackgroundTaskFailing", subject, true, text));
+            out.push(critical("BackgroundTaskFailing", subject, text));
         }
     }
 }
@@ -200,7 +193,7 @@ fn unordered_ids(counters: &CounterList, out: &mut Vec<AlertCondition>) {
             let subject = format!("table {table} on proxy {}", proxy.proxy);
             let text = "AUTO_INCREMENT values are unique but may be out of order, and inserts fail when the \
                 proxy has none left; check its connections to the metadata service and the other proxies";
-            out.push(condition("IdsUnordered", subject, false, text));
+            out.push(warning("IdsUnordered", subject, text));
         }
     }
 }
@@ -214,12 +207,7 @@ fn in_doubt(counters: &CounterList, out: &mut Vec<AlertCondition>) {
              stay locked until that shard is back",
             oldest / 1_000
         );
-        out.push(condition(
-            "TransactionsInDoubt",
-            "transactions",
-            false,
-            text,
-        ));
+        out.push(warning("TransactionsInDoubt", "transactions", text));
     }
     // Each proxy counts the blocked branches of all shards, so do not sum.
     let blocked = counters.proxies.iter().map(|p| p.blocked).max();
@@ -228,7 +216,7 @@ fn in_doubt(counters: &CounterList, out: &mut Vec<AlertCondition>) {
             "{blocked} transaction branches cannot be undone and stay partially committed: `shardctl txn \
              list` shows what blocks them, `shardctl txn resolve` resolves them"
         );
-        out.push(condition("TransactionsBlocked", "transactions", true, text));
+        out.push(critical("TransactionsBlocked", "transactions", text));
     }
 }
 
@@ -239,7 +227,7 @@ async fn jobs(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
             "the job has not finished: shardctl job show reports its progress and its last error";
         out.push(AlertCondition {
             pending_ms: JOB_STUCK_MS,
-            ..condition("JobStuck", format!("job {}", id.0), false, text)
+            ..warning("JobStuck", format!("job {}", id.0), text)
         });
     }
     if catalog.reshards.is_empty() {
@@ -250,7 +238,7 @@ async fn jobs(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
         if !progress.last_error.is_empty() {
             let subject = format!("resharding job {}", id.0);
             let text = format!("the job is making no progress: {}", progress.last_error);
-            out.push(condition("ReshardingStuck", subject, false, text));
+            out.push(warning("ReshardingStuck", subject, text));
         }
     }
 }
@@ -263,13 +251,13 @@ async fn backups(
 ) {
     if let Some(missing) = crate::backups::missing(cluster, config.backup_days, now_ms).await {
         let text = format!("{}; {}", missing.text, missing.advice);
-        out.push(condition("BackupMissing", missing.subject, false, text));
+        out.push(warning("BackupMissing", missing.subject, text));
     }
     let problems = crate::backups::problems(cluster, config.restore_point_s.get(), now_ms).await;
     out.extend(
         problems
             .into_iter()
-            .map(|(name, text)| condition(name, "backups", true, text)),
+            .map(|(name, text)| critical(name, "backups", text)),
     );
 }
 
@@ -286,29 +274,39 @@ async fn load(cluster: &Cluster, config: &AlertsConfig, out: &mut Vec<AlertCondi
         && failed >= config.error_percent.get()
     {
         let text = format!("{failed} % of statements fail; see the dashboard (Slow SQL by errors)");
-        out.push(condition("ManyErrors", "statements", false, text));
+        out.push(warning("ManyErrors", "statements", text));
     }
     if sum.slow >= SLOW_STATEMENTS_MIN {
         let text = format!(
             "{} slow statements in the last minute; see the dashboard (Slow SQL)",
             sum.slow
         );
-        out.push(condition("ManySlowStatements", "statements", false, text));
+        out.push(warning("ManySlowStatements", "statements", text));
     }
 }
 
-fn condition(
+fn warning(
     name: &'static str,
     subject: impl Into<String>,
-    critical: bool,
     text: impl Into<String>,
 ) -> AlertCondition {
     AlertCondition {
         name,
         subject: subject.into(),
-        critical,
+        critical: false,
         text: text.into(),
         pending_ms: 0,
+    }
+}
+
+fn critical(
+    name: &'static str,
+    subject: impl Into<String>,
+    text: impl Into<String>,
+) -> AlertCondition {
+    AlertCondition {
+        critical: true,
+        ..warning(name, subject, text)
     }
 }
 

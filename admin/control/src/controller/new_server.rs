@@ -1,7 +1,7 @@
 //! Validates a server that is to become a shard or an external server.
 
 use super::{Controller, invalid};
-use admin_types::report::Severity;
+use admin_types::report::{Finding, Severity};
 use admin_types::shard::PostgresShardRequest;
 use catalog::Change;
 use meta_client::MetaError;
@@ -33,31 +33,36 @@ impl Controller {
         Ok((Change::Catalog(command), notes))
     }
 
-    /// Inspects a prospective shard. A critical finding is an error unless `force` is set; other problems
-    /// become notes.
-    pub(super) async fn validate_server(
+    /// Inspects a prospective shard or external server.
+    pub(super) async fn probe_server(
         &self,
-        server: (&str, &str, u16),
-        (force, as_external): (bool, bool),
-    ) -> Result<Vec<String>, MetaError> {
-        check_shard_name(server.0)?;
-        let found = self.tasks.probe(server, as_external).await;
-        let bad = found.iter().find(|f| f.severity == Severity::Critical);
-        if let (Some(first), false) = (bad, force) {
-            return Err(invalid(format!(
-                "{}: {}; {}",
-                first.subject, first.text, first.advice
-            )));
-        }
-        let noted = found.iter().filter(|f| f.severity >= Severity::Warning);
-        Ok(noted
-            .map(|f| {
-                if f.advice.is_empty() {
-                    format!("{}: {}", f.subject, f.text)
-                } else {
-                    format!("{}: {}; {}", f.subject, f.text, f.advice)
-                }
-            })
-            .collect())
+        name: &str,
+        host: &str,
+        port: u16,
+        as_external: bool,
+    ) -> Result<Vec<Finding>, MetaError> {
+        check_shard_name(name)?;
+        Ok(self.tasks.probe(name, host, port, as_external).await)
     }
+}
+
+/// Fails with the first critical finding, if there is one.
+pub(super) fn refuse_critical(findings: &[Finding]) -> Result<(), MetaError> {
+    match findings.iter().find(|f| f.severity == Severity::Critical) {
+        Some(first) => Err(invalid(format!(
+            "{}: {}; {}",
+            first.subject, first.text, first.advice
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Describes the findings that need attention.
+pub(super) fn notes(findings: &[Finding]) -> Vec<String> {
+    let describe = |finding: &Finding| match finding.advice.as_str() {
+        "" => format!("{}: {}", finding.subject, finding.text),
+        advice => format!("{}: {}; {advice}", finding.subject, finding.text),
+    };
+    let noted = findings.iter().filter(|f| f.severity >= Severity::Warning);
+    noted.map(describe).collect()
 }

@@ -75,9 +75,15 @@ pub(crate) async fn import_database(
     let conflicts: Vec<_> = conflicts.iter().map(skipped).collect();
     notes.extend(conflicts.iter().cloned());
     if request.users && (imported > 0 || conflicts.is_empty()) {
-        let source = (handle.privileged_login(), &*request.name);
         let who = (!request.dry_run).then_some(&*request.who);
-        let done = super::users::import(cluster, source, who, &mut notes).await?;
+        let done = super::users::import(
+            cluster,
+            handle.privileged_login(),
+            &request.name,
+            who,
+            &mut notes,
+        )
+        .await?;
         return Ok((done.unwrap_or(answer), notes));
     }
     match imported {

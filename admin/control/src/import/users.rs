@@ -269,7 +269,8 @@ fn add_to_plan(
     plan: &mut AccountPlan,
     session: &AccountSession<'_>,
     mut imports: Vec<AccountImport<'_>>,
-    (database, dry_run): (&str, bool),
+    database: &str,
+    dry_run: bool,
     notes: &mut Vec<String>,
 ) {
     // Roles must exist before they are granted.
@@ -310,7 +311,8 @@ fn add_to_plan(
 /// Imports the accounts of `database`; `who` is `None` for a dry run. What cannot be imported is noted.
 pub(super) async fn import(
     cluster: &Cluster,
-    (login, database): (&Login, &str),
+    login: &Login,
+    database: &str,
     who: Option<&str>,
     notes: &mut Vec<String>,
 ) -> Result<Option<ChangeResult>, MetaError> {
@@ -330,13 +332,8 @@ pub(super) async fn import(
             verifiers: &verifiers,
         };
         let mut plan = AccountPlan::new(&cluster.catalog());
-        add_to_plan(
-            &mut plan,
-            &session,
-            imports,
-            (database, who.is_none()),
-            notes,
-        );
+        let dry_run = who.is_none();
+        add_to_plan(&mut plan, &session, imports, database, dry_run, notes);
         notes.extend(plan.warnings.iter().map(ToString::to_string));
         plan.changes
     };

@@ -116,7 +116,7 @@ fn series(server: &ServerFacts) -> Vec<u32> {
 pub(super) fn differences(
     new: &ServerFacts,
     members: &[ServerFacts],
-    provisions: bool,
+    admission: Admission,
 ) -> Vec<String> {
     let Some(primary) = members.first() else {
         return Vec::new();
@@ -124,7 +124,7 @@ pub(super) fn differences(
     let mut out = Vec::new();
     let own = new.setting("version");
     let theirs = primary.setting("version");
-    let is_cloned = provisions && !new.mariadb;
+    let is_cloned = admission == Admission::Provision && !new.mariadb;
     let advice = if new.mariadb != primary.mariadb {
         Some("use the same flavor, MariaDB or MySQL")
     } else if series(new) < series(primary) {
@@ -162,7 +162,7 @@ pub(super) fn differences(
 }
 
 /// Lists the settings with which a server cannot be both a replica and a primary.
-pub(super) fn wrong_settings(server: &ServerFacts, provisions: bool) -> Vec<String> {
+pub(super) fn wrong_settings(server: &ServerFacts, admission: Admission) -> Vec<String> {
     let mut out = Vec::new();
     let mut required = vec![
         ("log_bin", "ON"),
@@ -175,7 +175,9 @@ pub(super) fn wrong_settings(server: &ServerFacts, provisions: bool) -> Vec<Stri
     ];
     if !server.mariadb {
         required.extend([("gtid_mode", "ON"), ("enforce_gtid_consistency", "ON")]);
-        plugins.extend(provisions.then_some(("clone_buffer_size", "mysql_clone")));
+        if admission == Admission::Provision {
+            plugins.push(("clone_buffer_size", "mysql_clone"));
+        }
     }
     for (name, good) in required {
         let actual = server.setting(name);
@@ -207,7 +209,7 @@ pub(super) fn wrong_settings(server: &ServerFacts, provisions: bool) -> Vec<Stri
         );
     }
     out.extend(incomplete_replication(server));
-    let missing = missing_privileges(server, provisions).join(", ");
+    let missing = missing_privileges(server, admission).join(", ");
     if !missing.is_empty() {
         out.push(format!(
             "the management account lacks {missing}; grant that ON *.*"
@@ -241,7 +243,7 @@ fn incomplete_replication(server: &ServerFacts) -> Vec<String> {
     out
 }
 
-fn missing_privileges(server: &ServerFacts, provisions: bool) -> Vec<&'static str> {
+fn missing_privileges(server: &ServerFacts, admission: Admission) -> Vec<&'static str> {
     let mut granted = Vec::new();
     for (list, rest) in server
         .grants
@@ -258,7 +260,9 @@ fn missing_privileges(server: &ServerFacts, provisions: bool) -> Vec<&'static st
         needed.extend(MARIADB_PRIVILEGES);
     } else {
         needed.extend(MYSQL_PRIVILEGES);
-        needed.extend(CLONE_PRIVILEGES.into_iter().filter(|_| provisions));
+        if admission == Admission::Provision {
+            needed.extend(CLONE_PRIVILEGES);
+        }
     }
     let missing = needed.into_iter().filter(|any| !any.split('|').any(has));
     missing.filter_map(|any| any.split('|').next()).collect()
@@ -331,7 +335,7 @@ mod tests {
 
     #[test]
     fn all_wrong_settings_are_listed() {
-        assert_lists(&wrong_settings(&server("1", ""), true), &[]);
+        assert_lists(&wrong_settings(&server("1", ""), Admission::Provision), &[]);
         let mut bad = server(
             "1",
             "log_replica_updates=OFF rpl_status=IDLE_SLAVE replicate_do_db=a",
@@ -345,7 +349,7 @@ mod tests {
             "delayed",
             "lacks GRANT OPTION;",
         ];
-        assert_lists(&wrong_settings(&bad, false), &expected);
+        assert_lists(&wrong_settings(&bad, Admission::Adopt), &expected);
         let risky = server("1", "sync_binlog=0 binlog_expire_logs_seconds=60");
         assert_lists(&risky_settings(&risky), &["sync_binlog", "binlog_expire"]);
     }
@@ -354,20 +358,27 @@ mod tests {
     fn mysql_needs_the_clone_plugin_only_for_provisioning() {
         let mut mysql = server("1", "gtid_mode=ON enforce_gtid_consistency=ON");
         mysql.mariadb = false;
-        assert_lists(&wrong_settings(&mysql, false), &[]);
-        assert_lists(&wrong_settings(&mysql, true), &["=mysql_clone.so"]);
+        assert_lists(&wrong_settings(&mysql, Admission::Adopt), &[]);
+        assert_lists(
+            &wrong_settings(&mysql, Admission::Provision),
+            &["=mysql_clone.so"],
+        );
     }
 
     #[test]
     fn a_replica_is_compared_with_the_other_instances() {
         let members = [server("1", ""), server("2", "")];
         assert_lists(
-            &differences(&server("3", "version=11.4.2"), &members, true),
+            &differences(
+                &server("3", "version=11.4.2"),
+                &members,
+                Admission::Provision,
+            ),
             &[],
         );
         let old = server("3", "version=10.6.1 server_id=2");
         assert_lists(
-            &differences(&old, &members, true),
+            &differences(&old, &members, Admission::Provision),
             &["upgrade", "also that of 2"],
         );
     }

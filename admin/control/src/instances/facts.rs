@@ -73,11 +73,8 @@ pub(super) async fn of_instances(
 ) -> Vec<Result<ServerFacts, String>> {
     let mut reads = Vec::new();
     for instance in instances {
-        reads.push(ServerFacts::read(
-            login,
-            instance.name.clone(),
-            instance.address(),
-        ));
+        let (host, port) = instance.address();
+        reads.push(ServerFacts::read(login, instance.name.clone(), host, port));
     }
     join_all(reads).await
 }
@@ -87,9 +84,10 @@ impl ServerFacts {
     pub(super) async fn read(
         login: &InstanceLogin,
         name: String,
-        address: (&str, u16),
+        host: &str,
+        port: u16,
     ) -> Result<Self, String> {
-        let read = tokio::time::timeout(PROBE_TIMEOUT, query(login, name, address)).await;
+        let read = tokio::time::timeout(PROBE_TIMEOUT, query(login, name, host, port)).await;
         let read = read.unwrap_or(Err(InstanceError::Timeout));
         read.map_err(|error| error.to_string())
     }
@@ -129,9 +127,9 @@ async fn column(server: &mut InstanceConn, sql: &str) -> Result<Vec<String>, Ins
 async fn query(
     login: &InstanceLogin,
     name: String,
-    address: (&str, u16),
+    host: &str,
+    port: u16,
 ) -> Result<ServerFacts, InstanceError> {
-    let (host, port) = address;
     let mut server = InstanceConn::connect(login, host, port).await?;
     let mut settings = server.variables(VARIABLES).await?;
     let (channels, connected, more) = if server.mariadb {

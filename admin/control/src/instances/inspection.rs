@@ -1,6 +1,7 @@
 //! The findings of `shardctl inspect` about a shard's replicas.
 
-use super::{checks, facts};
+use super::checks::{self, Admission};
+use super::facts;
 use crate::Cluster;
 use admin_types::report::{Finding, Severity};
 use catalog::{Instance, Shard};
@@ -53,10 +54,10 @@ pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Fin
     };
     let mut messages = Vec::new();
     if shard.is_managed() {
-        messages.extend(checks::wrong_settings(primary, false));
+        messages.extend(checks::wrong_settings(primary, Admission::Adopt));
         for replica in members.iter().skip(1) {
-            messages.extend(checks::differences(replica, &members, false));
-            messages.extend(checks::wrong_settings(replica, false));
+            messages.extend(checks::differences(replica, &members, Admission::Adopt));
+            messages.extend(checks::wrong_settings(replica, Admission::Adopt));
             messages.extend(checks::risky_settings(replica));
             messages.extend(checks::unverified_source(replica));
         }

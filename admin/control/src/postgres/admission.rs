@@ -28,7 +28,8 @@ pub(crate) async fn admit(
         inspect_hosts(cluster, &name, &servers).await,
     )?;
     servers.is_synchronous = found.is_synchronous;
-    let login = Logins::of(cluster).for_check(&name, &primary, &servers.database)?;
+    let (host, port) = &primary;
+    let login = Logins::of(cluster).for_check(&name, host, *port, &servers.database)?;
     let command = Command::PutPostgresShard(catalog::PostgresShard {
         name,
         primary,

@@ -66,8 +66,9 @@ async fn observe(
             inspect_hosts(cluster, &shard.name, servers).await,
         )
         .ok()?;
+        let (host, port) = &primary;
         let login = Logins::of(cluster)
-            .for_check(&shard.name, &primary, &servers.database)
+            .for_check(&shard.name, host, *port, &servers.database)
             .ok()?;
         let is_other_data = ownership::inspect_identity("", &login, catalog, shard.id)
             .await

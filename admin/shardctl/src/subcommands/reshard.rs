@@ -91,17 +91,17 @@ fn parse_collation_pair(text: &str) -> Result<(String, String), String> {
 }
 
 impl ReshardArgs {
-    fn to_command(&self, auto: bool, limits: LimitChange) -> Result<AdminCommand, String> {
+    fn to_command(&self, goal: Goal, limits: LimitChange) -> Result<AdminCommand, String> {
         let operation = match self.database.clone().zip(self.operation.rules.as_deref()) {
             Some((database, path)) => {
                 let text = read_rules_file(path)?;
                 ReshardOperation::RulesFile { database, text }
             }
-            None => self.operation.parse(self.by_load, self.by_size)?,
+            None => self.parse_operation()?,
         };
         Ok(AdminCommand::Reshard {
             operation,
-            auto,
+            auto: goal == Goal::CutOver,
             limits,
             external: ExternalServerOptions {
                 collations: self.collation.iter().cloned().collect(),
@@ -109,22 +109,20 @@ impl ReshardArgs {
             },
         })
     }
-}
 
-impl OperationArgs {
-    fn parse(&self, by_load: bool, by_size: bool) -> Result<ReshardOperation, String> {
-        if let Some(table) = &self.spread {
+    fn parse_operation(&self) -> Result<ReshardOperation, String> {
+        if let Some(table) = &self.operation.spread {
             let table = Some(table.clone()).filter(|t| !t.is_empty());
             return Ok(ReshardOperation::Spread {
                 table,
-                by_load,
-                by_size,
+                by_load: self.by_load,
+                by_size: self.by_size,
             });
         }
-        if let Some(shards) = self.drain.clone() {
+        if let Some(shards) = self.operation.drain.clone() {
             return Ok(ReshardOperation::Drain { shards });
         }
-        if let Some([table, slots, shard]) = self.slots.as_deref() {
+        if let Some([table, slots, shard]) = self.operation.slots.as_deref() {
             let (first, last) = slots.split_once('-').unwrap_or((slots, slots));
             let wrong =
                 |_| format!("invalid slot range {slots}: give one slot, or a range such as 0-99");
@@ -135,14 +133,14 @@ impl OperationArgs {
                 shard: shard.clone(),
             });
         }
-        if let Some([table, key, shard]) = self.key.as_deref() {
+        if let Some([table, key, shard]) = self.operation.key.as_deref() {
             return Ok(ReshardOperation::Key {
                 table: table.clone(),
                 key: key.clone(),
                 shard: shard.clone(),
             });
         }
-        match (self.rule.as_deref(), self.partition.as_deref()) {
+        match (self.operation.rule.as_deref(), self.operation.partition.as_deref()) {
             (Some(rules), _) => Ok(ReshardOperation::Rules {
                 tables: rules.chunks_exact(2).map(rule).collect(),
             }),
@@ -203,9 +201,9 @@ pub(crate) struct LimitArgs {
 }
 
 impl LimitArgs {
-    fn to_change(&self, paused: Option<bool>) -> LimitChange {
+    fn to_change(&self) -> LimitChange {
         LimitChange {
-            paused,
+            paused: None,
             rows_per_second: self.rows_per_second,
             threads_running_max: self.threads_running_max,
             replica_lag_s_max: self.replica_lag_s_max,
@@ -334,7 +332,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     };
     match verb {
         Verb::Plan { operation, limits } => {
-            let command = operation.to_command(false, limits.to_change(None))?;
+            let command = operation.to_command(Goal::Ready, limits.to_change())?;
             let options = ChangeOptions {
                 dry_run: true,
                 yes: false,
@@ -350,7 +348,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             limits,
             options,
         } => {
-            let command = operation.to_command(*auto, limits.to_change(None))?;
+            let goal = if *auto { Goal::CutOver } else { Goal::Ready };
+            let command = operation.to_command(goal, limits.to_change())?;
             if options.dry_run {
                 return client.execute(command, options, None).await;
             }
@@ -381,7 +380,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             job,
             limits,
             options,
-        } => set_limits(client, *job, limits.to_change(None), options).await,
+        } => set_limits(client, *job, limits.to_change(), options).await,
     }
 }
 

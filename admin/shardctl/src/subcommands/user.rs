@@ -84,25 +84,21 @@ pub(crate) struct GrantArgs {
 }
 
 impl GrantArgs {
-    fn command(&self, revoke: bool) -> UserCommand {
-        let name = self.name.clone();
-        let database = self.database.clone();
-        let table = self.table.clone();
-        let privileges = self.privileges;
-        if revoke {
-            UserCommand::Revoke {
-                name,
-                database,
-                table,
-                privileges,
-            }
-        } else {
-            UserCommand::Grant {
-                name,
-                database,
-                table,
-                privileges,
-            }
+    fn grant(&self) -> UserCommand {
+        UserCommand::Grant {
+            name: self.name.clone(),
+            database: self.database.clone(),
+            table: self.table.clone(),
+            privileges: self.privileges,
+        }
+    }
+
+    fn revoke(&self) -> UserCommand {
+        UserCommand::Revoke {
+            name: self.name.clone(),
+            database: self.database.clone(),
+            table: self.table.clone(),
+            privileges: self.privileges,
         }
     }
 }
@@ -146,8 +142,8 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             let name = name.clone();
             (UserCommand::DropUser { name }, options, Some(question))
         }
-        Verb::Grant(args) => (args.command(false), &args.options, None),
-        Verb::Revoke(args) => (args.command(true), &args.options, None),
+        Verb::Grant(args) => (args.grant(), &args.options, None),
+        Verb::Revoke(args) => (args.revoke(), &args.options, None),
     };
     let done = client.execute(AdminCommand::User(command), options, question.as_deref());
     let done = done.await?;
@@ -160,7 +156,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
 async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
     let mut list: Vec<UserView> = client.get("/v1/users").await?;
     if let Some(name) = name {
-        list.retain(|u| u.name == *name);
+        list.retain(|user| user.name == *name);
         if list.is_empty() {
             return Err(format!("there is no user {name} in the catalog").into());
         }
@@ -169,21 +165,25 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
         return json(&list);
     }
     let mut rows = Vec::new();
-    for u in &list {
+    for user in &list {
         let mut add = |on: String, what: String| {
-            rows.push(vec![u.name.clone(), on, what, u.status.join(", ")])
+            rows.push(vec![user.name.clone(), on, what, user.status.join(", ")])
         };
-        if u.grants.is_empty() && u.roles.is_empty() {
+        if user.grants.is_empty() && user.roles.is_empty() {
             add("-".into(), "none".into());
         }
-        u.roles
+        user.roles
             .iter()
             .for_each(|role| add("-".into(), format!("role {role}")));
-        for g in &u.grants {
-            let on = format!("{}.{}", g.database, g.object.as_deref().unwrap_or("*"));
-            let privileges = g.privileges;
+        for grant in &user.grants {
+            let on = format!(
+                "{}.{}",
+                grant.database,
+                grant.object.as_deref().unwrap_or("*")
+            );
+            let privileges = grant.privileges;
             let all = [PrivilegeSet::OF_DATABASES, PrivilegeSet::ALL];
-            let is_all = privileges.has_all(all[usize::from(g.database == "*")]);
+            let is_all = privileges.has_all(all[usize::from(grant.database == "*")]);
             add(
                 on,
                 if is_all {
@@ -195,8 +195,8 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
         }
     }
     table(&["user", "on", "privileges", "status"], rows);
-    for u in list.iter().filter(|u| !u.reads.is_primary()) {
-        println!("Read preference of {}: {}", u.name, u.reads);
+    for user in list.iter().filter(|user| !user.reads.is_primary()) {
+        println!("Read preference of {}: {}", user.name, user.reads);
     }
     Ok(0)
 }
