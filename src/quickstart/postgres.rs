@@ -279,11 +279,7 @@ pub(super) async fn attach(
             accept_data_loss: true,
         };
         let command = AdminCommand::PutPostgresShard { shard };
-        let request = CommandRequest {
-            command,
-            dry_run: false,
-            expected_epoch: None,
-        };
+        let request = CommandRequest::new(command);
         let response: Result<CommandResponse, _> = http
             .post(admin, "/v1/commands", &request, REQUEST_TIMEOUT)
             .await;

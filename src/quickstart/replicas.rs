@@ -83,16 +83,12 @@ fn address(server: &Server) -> String {
 }
 
 async fn add(http: &Http, admin: &str, replica: &Server) -> Result<()> {
-    let request = CommandRequest {
-        command: AdminCommand::Replication(ReplicationCommand::AddInstance {
-            shard: replica.name.clone(),
-            host: "127.0.0.1".to_string(),
-            port: replica.port,
-            zone: String::new(),
-        }),
-        dry_run: false,
-        expected_epoch: None,
-    };
+    let request = CommandRequest::new(AdminCommand::Replication(ReplicationCommand::AddInstance {
+        shard: replica.name.clone(),
+        host: "127.0.0.1".to_string(),
+        port: replica.port,
+        zone: String::new(),
+    }));
     let reply: Result<CommandResponse, _> = http
         .post(admin, "/v1/commands", &request, REQUEST_TIMEOUT)
         .await;

@@ -51,11 +51,7 @@ pub(super) fn add_shards(
                 force: false,
                 external: false,
             };
-            let request = CommandRequest {
-                command,
-                dry_run: false,
-                expected_epoch: None,
-            };
+            let request = CommandRequest::new(command);
             let reply = http
                 .post(&admin, "/v1/commands", &request, REQUEST_TIMEOUT)
                 .await;

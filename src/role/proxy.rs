@@ -387,11 +387,7 @@ impl ReshardStarter for SqlReshardStarter {
             limits: LimitChange::default(),
             external: Default::default(),
         };
-        let request = CommandRequest {
-            command,
-            dry_run: false,
-            expected_epoch: None,
-        };
+        let request = CommandRequest::new(command);
         Box::pin(async move { Ok(controller.execute(&who, request).await?.notes) })
     }
 }

@@ -40,7 +40,6 @@ const ALLOWED_FILES: &[&str] = &[
     "admin/control/src/controller/new_server.rs",
     "admin/control/src/inspection.rs",
     "admin/control/src/shard_config.rs",
-    "admin/control/src/shard_tasks.rs",
     "admin/control/src/shards.rs",
     "admin/src/api/shards.rs",
     "src/cli.rs",

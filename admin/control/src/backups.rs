@@ -1,13 +1,14 @@
 //! Starts backup jobs, and reads the cluster's backup repository.
 
 use crate::Cluster;
+use crate::refusal::refused;
 use admin_types::backup::BackupCommand;
 use admin_types::report::{Finding, Severity};
 use backup::manifest::WINDOW_GAP_MS;
 use backup::overview::BackupOverview;
 use backup::{BackupError, Repository, maintenance};
 use catalog::backup::{BackupDestination, BackupJob, BackupMethod, BackupSchedule, BackupTask};
-use catalog::{Catalog, Change, Command, Rejected};
+use catalog::{Catalog, Change, Command};
 use meta_client::MetaError;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -43,10 +44,6 @@ impl RepositoryCache {
     }
 }
 
-fn invalid(error: impl ToString) -> MetaError {
-    Rejected::Invalid(error.to_string()).into()
-}
-
 /// Reads the repository of the schedule, or else of the last backup.
 pub(crate) async fn overview(cluster: &Cluster) -> Result<BackupOverview, MetaError> {
     let catalog = cluster.catalog();
@@ -54,11 +51,11 @@ pub(crate) async fn overview(cluster: &Cluster) -> Result<BackupOverview, MetaEr
         return Ok(BackupOverview::default());
     };
     let read = async { BackupOverview::read(&*cluster.repository.open(destination).await?).await };
-    let late = |_| invalid(format!("{} does not respond", destination.location));
+    let late = |_| refused(format!("{} does not respond", destination.location));
     let overview = tokio::time::timeout(READ_TIMEOUT, read)
         .await
         .map_err(late)?
-        .map_err(invalid)?;
+        .map_err(refused)?;
     Ok(BackupOverview {
         schedule: catalog
             .backups
@@ -122,7 +119,7 @@ pub(crate) async fn missing(cluster: &Cluster, days: u64, now_ms: u64) -> Option
         return None;
     }
     let read = tokio::time::timeout(CHECK_TIMEOUT, overview(cluster)).await;
-    let overview = match read.unwrap_or_else(|_| Err(invalid("the storage is not responding"))) {
+    let overview = match read.unwrap_or_else(|_| Err(refused("the storage is not responding"))) {
         Ok(overview) => overview,
         Err(error) => {
             let text = format!("cannot tell whether the cluster has a backup: {error}");
@@ -164,7 +161,7 @@ fn resolve(
             Ok(known)
         }
         (given, known) => given.or(known).ok_or_else(|| {
-            invalid(
+            refused(
                 "the cluster has no backup location yet: run shardctl backup create --to DIRECTORY",
             )
         }),
@@ -216,11 +213,11 @@ pub(crate) async fn start(
     let command = Command::StartBackupJob(job.clone());
     catalog.apply(&command)?;
     let checked = check_task(cluster, &job, TaskCheck { force, dry_run });
-    let late = |_| invalid(format!("{} does not respond", job.destination.location));
+    let late = |_| refused(format!("{} does not respond", job.destination.location));
     tokio::time::timeout(READ_TIMEOUT, checked)
         .await
         .map_err(late)?
-        .map_err(invalid)?;
+        .map_err(refused)?;
     Ok(Change::Catalog(command))
 }
 

@@ -3,14 +3,19 @@
 
 mod new_server;
 
-use crate::advisor::AdviceResult;
-use crate::global_indexes::VerifyResult;
-use crate::import::{DatabaseImportParams, ImportParams};
+use crate::advisor::{self, AdviceResult};
+use crate::global_indexes::{self, VerifyResult};
+use crate::import::{self, DatabaseImportParams, ImportParams};
+use crate::lock_waits::LockListCache;
 use crate::proxies::Proxies;
-use crate::shard_tasks::ShardTasks;
-use crate::table_refresh::RefreshParams;
-use crate::transactions::ResolveParams;
-use crate::{Cluster, ShardConfig, administrators, backups, instances, job_control, reshard};
+use crate::refusal::refused;
+use crate::shard_tasks::{ShardTasks, inspection_failed};
+use crate::table_refresh::{self, RefreshParams};
+use crate::transaction_mode::changes_with_replica;
+use crate::transactions::{self, ResolveParams};
+use crate::{
+    Cluster, ShardConfig, administrators, backups, inspection, instances, job_control, reshard,
+};
 use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::report::Report;
@@ -26,6 +31,7 @@ use catalog::{
 };
 use meta_client::clock::now_ms;
 use meta_client::{BoxFuture, MetaError, MetaService};
+use rebalance::preflight::direct_sessions::direct_sessions_of_job;
 use schema::rule;
 use schema::size::TableSizes;
 use sql::shard_by::Rule;
@@ -36,6 +42,7 @@ use std::time::Duration;
 pub struct Controller {
     cluster: Arc<Cluster>,
     tasks: ShardTasks,
+    locks: Arc<LockListCache>,
 }
 
 /// Who submits a command, and on which terms.
@@ -46,8 +53,14 @@ struct Submission<'a> {
     expected_epoch: Option<u64>,
 }
 
-fn invalid(why: impl Into<String>) -> MetaError {
-    Rejected::Invalid(why.into()).into()
+/// The result of a query that was not served.
+fn unavailable<T>(why: String) -> Result<T, MetaError> {
+    Err(MetaError::Unavailable(why))
+}
+
+/// The result of a command that was interrupted, and may have taken effect.
+fn unknown<T>(why: String) -> Result<T, MetaError> {
+    Err(MetaError::Unknown(why))
 }
 
 fn drop_rule(table: TableName) -> Change {
@@ -85,7 +98,11 @@ impl Controller {
         drift_check: Duration,
     ) -> Self {
         let tasks = ShardTasks::start(cluster.clone(), accounts, new_shards, drift_check);
-        Self { cluster, tasks }
+        Self {
+            cluster,
+            tasks,
+            locks: Arc::default(),
+        }
     }
 
     /// The metadata service.
@@ -105,7 +122,10 @@ impl Controller {
 
     /// Inspects the whole cluster and returns a health report.
     pub fn inspect(&self) -> BoxFuture<Report> {
-        self.tasks.inspect()
+        self.tasks.run(
+            async move |cluster| inspection::inspect(cluster).await,
+            |why| Report::new(vec![inspection_failed("inspection", why)]),
+        )
     }
 
     /// Lists the client sessions of all proxies, without literals unless `slow_log.values` is set.
@@ -124,25 +144,43 @@ impl Controller {
 
     /// Lists the current lock waits of all primaries.
     pub fn locks(&self) -> BoxFuture<LockList> {
-        self.tasks.locks()
+        let locks = self.locks.clone();
+        let lost = |why| LockList {
+            waits: Vec::new(),
+            errors: vec![why],
+        };
+        let work = async move |cluster: &Cluster| locks.get(cluster).await;
+        self.tasks.spawn(work, lost)
     }
 
     /// Verifies all rows of a table against its unique keys, until the future is dropped.
     pub fn verify_indexes(&self, table: TableName) -> BoxFuture<VerifyResult> {
-        self.tasks.verify_indexes(table)
+        self.tasks.call(
+            move |cluster, reply| async move {
+                tokio::task::spawn_local(global_indexes::serve(cluster, table, reply));
+            },
+            unavailable,
+        )
     }
 
     /// Returns estimated table sizes, or `None` if the shards take longer than `wait`. Collection then
     /// continues, so a later call finds them cached.
     pub async fn table_sizes(&self, wait: Duration) -> Option<Arc<TableSizes>> {
-        let asked = self.tasks.sizes();
+        let work = async move |cluster: &Cluster| {
+            cluster
+                .sizes
+                .of(&cluster.shards.all(), &cluster.catalog())
+                .await
+        };
+        let asked = self.tasks.spawn(work, |_| Arc::default());
         tokio::time::timeout(wait, asked).await.ok()
     }
 
     /// Chooses sharding rules for a database, or evaluates a rules file.
     pub fn advise(&self, mut request: AdviceRequest) -> BoxFuture<AdviceResult> {
         request.database = self.normalize_name(&request.database);
-        self.tasks.advise(request)
+        let work = async move |cluster: &Cluster| advisor::advise(cluster, request).await;
+        self.tasks.spawn(work, unavailable)
     }
 
     /// Reads the cluster's backup repository.
@@ -152,12 +190,14 @@ impl Controller {
 
     /// Lists the in-doubt branches of distributed transactions.
     pub fn transactions(&self) -> BoxFuture<Result<TransactionList, MetaError>> {
-        self.tasks.transactions()
+        let work = async move |cluster: &Cluster| Ok(transactions::list(cluster).await);
+        self.tasks.run(work, unavailable)
     }
 
     /// Returns the outcome of one distributed transaction.
     pub fn transaction(&self, name: String) -> BoxFuture<Result<TransactionView, MetaError>> {
-        self.tasks.transaction(name)
+        let work = async move |cluster: &Cluster| transactions::show(cluster, &name).await;
+        self.tasks.run(work, unavailable)
     }
 
     /// Normalizes a database or table name to the case in which the catalog stores it.
@@ -191,7 +231,7 @@ impl Controller {
                 self.check_rollback_window(job).await?;
             }
             if goal == Goal::CutOver {
-                warnings = self.tasks.direct_sessions(JobId(job)).await;
+                warnings = self.direct_sessions(JobId(job)).await;
             }
         }
         let (answer, mut notes) = match command {
@@ -209,9 +249,12 @@ impl Controller {
             } if dry_run => {
                 let step = reshard_step(job, ReshardStep::SetGoal(goal));
                 let answer = self.simulate(submission, step).await?;
-                let validation = self.tasks.validate_cutover(JobId(job)).await?;
+                let work = async move |cluster: &Cluster| {
+                    reshard::validate_cutover(cluster, JobId(job)).await
+                };
+                let validation = self.tasks.spawn(work, unknown).await?;
                 if !validation.obstacles.is_empty() {
-                    return Err(invalid(validation.obstacles.join("; ")));
+                    return Err(refused(validation.obstacles.join("; ")));
                 }
                 (answer, validation.passed)
             }
@@ -225,7 +268,7 @@ impl Controller {
                 let (change, notes) = self.build_change(command, dry_run).await?;
                 if let Some((name, host, port)) = replacement {
                     let claimed = self.tasks.claim(&name, &host, port).await;
-                    claimed.map_err(invalid)?;
+                    claimed.map_err(refused)?;
                 }
                 (self.apply(submission, change).await?, notes)
             }
@@ -239,6 +282,24 @@ impl Controller {
             result: answer,
             notes,
         })
+    }
+
+    /// Returns warnings about the clients that use a resharding job's servers without a proxy.
+    fn direct_sessions(&self, job: JobId) -> BoxFuture<Vec<String>> {
+        self.tasks.spawn(
+            async move |cluster| {
+                direct_sessions_of_job(cluster.meta.clone(), cluster.shards.clone(), job).await
+            },
+            |why| vec![format!("warning: cannot list the direct sessions: {why}")],
+        )
+    }
+
+    /// Returns what the cluster's first replica would change for transactions.
+    fn first_replica_notes(&self) -> BoxFuture<Vec<String>> {
+        self.tasks.run(
+            async |cluster| changes_with_replica(cluster, &cluster.catalog()).await,
+            |why| vec![why],
+        )
     }
 
     /// Returns the name, host and port of the server that a forced command substitutes for an existing shard,
@@ -283,7 +344,8 @@ impl Controller {
                     who: who.to_string(),
                     dry_run,
                 };
-                let imported = self.tasks.import(request).await?;
+                let work = async move |cluster: &Cluster| import::import(cluster, request).await;
+                let imported = self.tasks.spawn(work, unknown).await?;
                 Ok((imported.answer, imported.notes))
             }
             AdminCommand::ImportDatabase { name, shard, users } => {
@@ -294,7 +356,9 @@ impl Controller {
                     who: who.to_string(),
                     dry_run,
                 };
-                self.tasks.import_database(request).await
+                let work =
+                    async move |cluster: &Cluster| import::import_database(cluster, request).await;
+                self.tasks.spawn(work, unknown).await
             }
             AdminCommand::RefreshTable { database, table } => {
                 let request = RefreshParams {
@@ -302,7 +366,9 @@ impl Controller {
                     who: who.to_string(),
                     dry_run,
                 };
-                self.tasks.refresh(request).await
+                let work =
+                    async move |cluster: &Cluster| table_refresh::refresh(cluster, &request).await;
+                self.tasks.run(work, unknown).await
             }
             AdminCommand::ResolveTransaction { transaction, keep } => {
                 let request = ResolveParams {
@@ -311,7 +377,9 @@ impl Controller {
                     who: who.to_string(),
                     dry_run,
                 };
-                self.tasks.resolve(request).await
+                let work =
+                    async move |cluster: &Cluster| transactions::resolve(cluster, &request).await;
+                self.tasks.run(work, unknown).await
             }
             AdminCommand::Reshard {
                 operation: ReshardOperation::Remove { shard: name },
@@ -335,9 +403,10 @@ impl Controller {
                     dry_run,
                     expected_epoch,
                 };
-                self.tasks.reshard(request).await
+                let work = async move |cluster: &Cluster| start_reshard(cluster, request).await;
+                self.tasks.spawn(work, unknown).await
             }
-            _ => Err(invalid("this command does not read from the shards")),
+            _ => Err(refused("this command does not read from the shards")),
         }
     }
 
@@ -392,7 +461,7 @@ impl Controller {
         let known = catalog.reshards.get(&JobId(job));
         let is_cutover = matches!(goal, Goal::CutOver | Goal::RolledBack);
         if is_cutover && known.is_some_and(|r| r.spec.limits.paused) {
-            Err(invalid(format!(
+            Err(refused(format!(
                 "resharding job {job} is paused: run `shardctl reshard resume {job}` first"
             )))
         } else {
@@ -405,7 +474,7 @@ impl Controller {
         let state = self.meta().state().await?;
         let progress = state.reshards.get(&JobId(job));
         match progress.filter(|p| p.stage == rebalance::STAGE_NO_ROLLBACK) {
-            Some(p) => Err(invalid(format!(
+            Some(p) => Err(refused(format!(
                 "resharding job {job} cannot be rolled back: {}",
                 p.last_error
             ))),
@@ -464,23 +533,23 @@ impl Controller {
             // A DDL statement that is already running does not know about the new shard.
             if let Some(job) = catalog.jobs.values().next() {
                 let why = "a schema change is still in progress (SHOW DDL JOBS): job";
-                return Err(invalid(format!("{why} {}", job.id.0)));
+                return Err(refused(format!("{why} {}", job.id.0)));
             }
             let prepared = self.tasks.prepare(name, host, *port).await;
-            prepared.map_err(invalid)?;
+            prepared.map_err(refused)?;
             let answer = self
                 .meta()
                 .submit(who, change.clone(), expected_epoch)
                 .await?;
             // Repeat, for the tables that were created in the meantime.
             let prepared = self.tasks.prepare(name, host, *port).await;
-            prepared.map_err(invalid)?;
+            prepared.map_err(refused)?;
             return Ok(answer);
         }
         if let Change::Catalog(put @ Command::PutExternalServer { name, host, port }) = &change {
             catalog.apply(put)?;
             let claimed = self.tasks.claim(name, host, *port).await;
-            claimed.map_err(invalid)?;
+            claimed.map_err(refused)?;
         }
         let submitted = self.meta().submit(who, change.clone(), expected_epoch);
         let result = submitted.await?;
@@ -556,8 +625,7 @@ impl Controller {
             AdminCommand::SetReshardLimits { job, limits } => self.set_limits(job, &limits)?,
             AdminCommand::Backup(c) => backups::start(&self.cluster, c, dry_run).await?,
             AdminCommand::Replication(c) => {
-                return instances::change(&self.cluster, self.tasks.changes_with_replica(), c)
-                    .await;
+                return instances::change(&self.cluster, self.first_replica_notes(), c).await;
             }
             AdminCommand::Administrator(request) => Change::Catalog(Command::Administrator(
                 administrators::command(request).await?,
@@ -567,7 +635,7 @@ impl Controller {
             AdminCommand::User(command) => {
                 Change::Catalog(command.into_command(&self.cluster.catalog(), now_ms()))
             }
-            _ => return Err(invalid("this command must read from the shards first")),
+            _ => return Err(refused("this command must read from the shards first")),
         };
         Ok((change, notes))
     }
@@ -575,7 +643,7 @@ impl Controller {
     fn put_rule(&self, table: TableName, clause: String) -> Result<Change, MetaError> {
         let rule = self.cluster.parse_clause(&clause)?;
         let checked = rule::check_shard_names(&self.cluster.catalog(), &rule.by);
-        checked.map_err(|e| invalid(e.to_string()))?;
+        checked.map_err(refused)?;
         let rule = PendingRule { clause };
         Ok(Change::Catalog(Command::PutRule { table, rule }))
     }
@@ -592,7 +660,7 @@ impl Controller {
         let catalog = self.cluster.catalog();
         let mut others = catalog.shards.values().filter(|s| s.name != name);
         if others.all(|s| s.disabled) {
-            return Err(invalid(
+            return Err(refused(
                 "cannot disable the last shard that accepts new tables",
             ));
         }
@@ -607,11 +675,23 @@ impl Controller {
         };
         if !uses_sequence(found) {
             let why = format!("{name} does not get its ids from the metadata service");
-            return Err(invalid(why));
+            return Err(refused(why));
         }
         Ok(Change::RaiseSequence {
             table: found.id,
             next,
         })
+    }
+}
+
+async fn start_reshard(
+    cluster: &Cluster,
+    params: reshard::ReshardParams,
+) -> Result<(ChangeResult, Vec<String>), MetaError> {
+    match params.operation.clone() {
+        ReshardOperation::RulesFile { database, text } => {
+            reshard::rules_file::start(cluster, &database, &text, params).await
+        }
+        _ => reshard::start(cluster, params).await,
     }
 }

@@ -61,7 +61,7 @@ pub(crate) async fn serve(
         let table = catalog.tables.get(&name);
         let table = table.ok_or_else(|| Rejected::Missing(format!("table {name}")))?;
         let reports = verify(&cluster, &catalog, table, VerifyScope::Full).await;
-        let reports = reports.map_err(|e| refused(e.to_string()))?;
+        let reports = reports.map_err(refused)?;
         Ok::<_, MetaError>(reports.into_iter().map(view).collect())
     };
     let verified = tokio::select! {

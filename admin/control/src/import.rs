@@ -12,4 +12,4 @@ mod view;
 pub(crate) use database::{DatabaseImportParams, import_database};
 pub use handler::ImportHandler;
 pub(crate) use rows::{describe_key, key_value};
-pub(crate) use table::{ImportParams, ImportResult, import};
+pub(crate) use table::{ImportParams, import};

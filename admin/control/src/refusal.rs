@@ -4,6 +4,6 @@ use catalog::Rejected;
 use meta_client::MetaError;
 
 /// Builds the error for a command that is refused because of `why`.
-pub(crate) fn refused(why: impl Into<String>) -> MetaError {
-    Rejected::Invalid(why.into()).into()
+pub(crate) fn refused(why: impl ToString) -> MetaError {
+    Rejected::Invalid(why.to_string()).into()
 }

@@ -169,7 +169,7 @@ async fn check_jobs(
         let meta = cluster.meta.clone();
         let shards = cluster.shards.clone();
         let examined = choose_method_and_check(meta, shards, job, is_partial).await;
-        found.push(examined.map_err(|e| refused(e.to_string()))?);
+        found.push(examined.map_err(refused)?);
     }
     Ok(found.into_iter().unzip())
 }
@@ -222,7 +222,7 @@ pub(crate) async fn validate_cutover(
     let meta = cluster.meta.clone();
     let shards = cluster.shards.clone();
     let validation = dry_run_cutover(meta, shards, &cluster.proxies.0, job).await;
-    validation.map_err(|e| refused(e.to_string()))
+    validation.map_err(refused)
 }
 
 /// Refuses a mixed-version cluster: proxies of another version may not support buffering during cutover.

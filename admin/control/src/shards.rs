@@ -351,11 +351,7 @@ async fn add_all(controller: Arc<Controller>, deferred: Vec<ShardConfig>) {
             force: false,
             external: false,
         };
-        let request = CommandRequest {
-            command,
-            dry_run: false,
-            expected_epoch: None,
-        };
+        let request = CommandRequest::new(command);
         // Another proxy with the same configuration may add the shard, or an operator may remove it.
         let is_known = |catalog: &Catalog| {
             let mut all = catalog.shards.values().chain(catalog.joining.values());

@@ -102,7 +102,7 @@ async fn read(
         schema::read::table(&mut conn, name).await
     };
     let read: Result<_, shard::ShardError> = read.await;
-    let found = read.map_err(|e| refused(e.to_string()))?;
+    let found = read.map_err(refused)?;
     let found = found.ok_or_else(|| refused(format!("there is no table {name} on {shard}")))?;
     Ok(found.definition)
 }

@@ -1,10 +1,11 @@
 //! Lists in-doubt distributed transactions and resolves them manually.
 
 use crate::Cluster;
+use crate::refusal::refused;
 use admin_types::transaction::{
     InDoubtBranchView, TransactionList, TransactionView, UnreachableShard,
 };
-use catalog::{Catalog, Change, ChangeResult, Rejected};
+use catalog::{Catalog, Change, ChangeResult};
 use meta_client::MetaError;
 use shard::Decision;
 use txn::Gid;
@@ -22,10 +23,6 @@ pub(crate) struct ResolveParams {
     pub(crate) who: String,
     /// Report what would happen; change nothing.
     pub(crate) dry_run: bool,
-}
-
-fn refused(why: impl ToString) -> MetaError {
-    Rejected::Invalid(why.to_string()).into()
 }
 
 fn gid(text: &str) -> Result<Gid, MetaError> {

@@ -1,10 +1,9 @@
 //! The Alerts page: firing alerts, silences and alert history.
 
-use super::access::audit_name;
 use super::page::{Layout, html};
 use super::{Dashboard, formatting};
 use admin_types::alert::{AlertEvent, SilenceCommand, SilenceView};
-use admin_types::command::{AdminCommand, CommandRequest};
+use admin_types::command::AdminCommand;
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
@@ -80,7 +79,9 @@ pub(super) async fn put(
                 minutes,
                 reason: given(&silence.reason),
             };
-            execute(&dashboard, command, "Created the silence.").await
+            dashboard
+                .submit(AdminCommand::Silence(command), "Created the silence.")
+                .await
         }
         Err(_) => Err("The duration must be an integer of minutes.".to_string()),
     };
@@ -99,20 +100,8 @@ pub(super) async fn unsilence(
 ) -> Response {
     let number = form.number;
     let command = SilenceCommand::DropSilence { number };
-    let notice = execute(&dashboard, command, "Removed the silence.").await;
+    let notice = dashboard
+        .submit(AdminCommand::Silence(command), "Removed the silence.")
+        .await;
     page(&dashboard, Some(notice))
-}
-
-async fn execute(
-    dashboard: &Dashboard,
-    command: SilenceCommand,
-    done: &str,
-) -> Result<String, String> {
-    let request = CommandRequest {
-        command: AdminCommand::Silence(command),
-        dry_run: false,
-        expected_epoch: None,
-    };
-    let reply = dashboard.controller.execute(&audit_name(), request).await;
-    reply.map(|_| done.to_string()).map_err(|e| e.to_string())
 }

@@ -3,6 +3,7 @@
 use super::Dashboard;
 use super::time_range::{PRESETS, PageRange};
 use crate::api::ApiAccess;
+use admin_types::command::{AdminCommand, CommandRequest};
 use admin_types::session::UnreachableProxy;
 use admin_types::statistics::Coverage;
 use askama::Template;
@@ -70,6 +71,14 @@ impl Dashboard {
             range: PageRange::current(),
             coverage: None,
         }
+    }
+
+    /// Executes the command of a form. Returns the page's notice: `done`, or the error.
+    pub(super) async fn submit(&self, command: AdminCommand, done: &str) -> Result<String, String> {
+        let who = super::access::audit_name();
+        let request = CommandRequest::new(command);
+        let reply = self.controller.execute(&who, request).await;
+        reply.map(|_| done.to_string()).map_err(|e| e.to_string())
     }
 
     /// Renders the page shown when no admin token is configured.

@@ -1,9 +1,8 @@
 //! The Traffic rules page: active rules and the form that creates one.
 
-use super::access::audit_name;
 use super::page::{Layout, html};
 use super::{Dashboard, formatting};
-use admin_types::command::{AdminCommand, CommandRequest};
+use admin_types::command::AdminCommand;
 use admin_types::traffic::{TrafficCommand, TrafficRuleView};
 use askama::Template;
 use axum::extract::{Form, State};
@@ -93,7 +92,11 @@ impl NewRule {
 
 pub(super) async fn put(State(dashboard): State<Dashboard>, Form(rule): Form<NewRule>) -> Response {
     let notice = match rule.to_command() {
-        Ok(command) => execute(&dashboard, command, "Created the traffic rule.").await,
+        Ok(command) => {
+            dashboard
+                .submit(AdminCommand::Traffic(command), "Created the traffic rule.")
+                .await
+        }
         Err(why) => Err(why),
     };
     page(dashboard, Some(notice)).await
@@ -109,20 +112,8 @@ pub(super) async fn drop(State(dashboard): State<Dashboard>, Form(rule): Form<Dr
     let command = TrafficCommand::DropTrafficRule {
         number: rule.number,
     };
-    let notice = execute(&dashboard, command, "Dropped the traffic rule.").await;
+    let notice = dashboard
+        .submit(AdminCommand::Traffic(command), "Dropped the traffic rule.")
+        .await;
     page(dashboard, Some(notice)).await
-}
-
-async fn execute(
-    dashboard: &Dashboard,
-    command: TrafficCommand,
-    done: &str,
-) -> Result<String, String> {
-    let request = CommandRequest {
-        command: AdminCommand::Traffic(command),
-        dry_run: false,
-        expected_epoch: None,
-    };
-    let reply = dashboard.controller.execute(&audit_name(), request).await;
-    reply.map(|_| done.to_string()).map_err(|e| e.to_string())
 }

@@ -1,9 +1,8 @@
 //! The Settings page: cluster settings with their ranges, and forms to change them.
 
 use super::Dashboard;
-use super::access::audit_name;
 use super::page::{Layout, html};
-use admin_types::command::{AdminCommand, CommandRequest};
+use admin_types::command::AdminCommand;
 use askama::Template;
 use axum::extract::{Form, State};
 use axum::response::Response;
@@ -68,18 +67,11 @@ pub(super) async fn change(
     Form(change): Form<Change>,
 ) -> Response {
     let value = change.value.trim();
-    let request = CommandRequest {
-        command: AdminCommand::Set {
-            name: change.name.clone(),
-            value: (!value.is_empty()).then(|| value.to_string()),
-        },
-        dry_run: false,
-        expected_epoch: None,
+    let command = AdminCommand::Set {
+        name: change.name.clone(),
+        value: (!value.is_empty()).then(|| value.to_string()),
     };
-    let done = dashboard.controller.execute(&audit_name(), request).await;
-    let notice = match done {
-        Ok(_) => Ok(format!("Updated {}.", change.name)),
-        Err(e) => Err(e.to_string()),
-    };
+    let done = format!("Updated {}.", change.name);
+    let notice = dashboard.submit(command, &done).await;
     page(dashboard, Some(notice)).await
 }

@@ -248,6 +248,17 @@ pub struct CommandRequest {
     pub expected_epoch: Option<u64>,
 }
 
+impl CommandRequest {
+    /// Requests that a command is executed, at any catalog epoch.
+    pub fn new(command: AdminCommand) -> Self {
+        Self {
+            command,
+            dry_run: false,
+            expected_epoch: None,
+        }
+    }
+}
+
 /// The result of an admin command or its dry run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CommandResponse {

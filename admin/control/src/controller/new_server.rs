@@ -1,6 +1,9 @@
 //! Validates a server that is to become a shard or an external server.
 
-use super::{Controller, invalid};
+use super::Controller;
+use crate::Cluster;
+use crate::postgres::admission::admit;
+use crate::refusal::refused;
 use admin_types::report::{Finding, Severity};
 use admin_types::shard::PostgresShardRequest;
 use catalog::Change;
@@ -12,7 +15,7 @@ fn check_shard_name(name: &str) -> Result<(), MetaError> {
     if (1..=64).contains(&name.len()) && name.bytes().all(plain) {
         return Ok(());
     }
-    Err(invalid(
+    Err(refused(
         "a shard name must consist of 1 to 64 letters, digits, _ and -",
     ))
 }
@@ -25,11 +28,8 @@ impl Controller {
         dry_run: bool,
     ) -> Result<(Change, Vec<String>), MetaError> {
         check_shard_name(&request.name)?;
-        let (command, notes) = self
-            .tasks
-            .admit_postgres(request, dry_run)
-            .await
-            .map_err(invalid)?;
+        let work = async move |cluster: &Cluster| admit(cluster, request, dry_run).await;
+        let (command, notes) = self.tasks.spawn(work, Err).await.map_err(refused)?;
         Ok((Change::Catalog(command), notes))
     }
 
@@ -49,7 +49,7 @@ impl Controller {
 /// Fails with the first critical finding, if there is one.
 pub(super) fn refuse_critical(findings: &[Finding]) -> Result<(), MetaError> {
     match findings.iter().find(|f| f.severity == Severity::Critical) {
-        Some(first) => Err(invalid(format!(
+        Some(first) => Err(refused(format!(
             "{}: {}; {}",
             first.subject, first.text, first.advice
         ))),

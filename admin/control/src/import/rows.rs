@@ -63,7 +63,7 @@ pub(super) async fn check_unique(
     let name = &table.name;
     let table = Arc::new(table.clone());
     let reports = global_indexes::verify(cluster, catalog, &table, VerifyScope::Full).await;
-    for report in reports.map_err(|e| refused(e.to_string()))? {
+    for report in reports.map_err(refused)? {
         let key = &report.key;
         if let Some(value) = report.duplicates.first() {
             return Err(refused(format!(

@@ -158,7 +158,7 @@ fn check_names(catalog: &Catalog, request: &ImportParams) -> Result<(), MetaErro
         return Ok(());
     }
     let checked = rule::check_shard_names(catalog, &request.rule.by);
-    checked.map_err(|e| refused(e.to_string()))
+    checked.map_err(refused)
 }
 
 /// Returns the shards that must have the table.
@@ -259,7 +259,7 @@ async fn read_definitions<'a>(
             let info = read::table(&mut conn, name).await?;
             Ok::<_, ShardError>((info, conn))
         };
-        let (info, conn) = fetch.await.map_err(|e| refused(e.to_string()))?;
+        let (info, conn) = fetch.await.map_err(refused)?;
         let info =
             info.ok_or_else(|| refused(format!("there is no table {name} on {}", p.name)))?;
         infos.push((p, info.definition, conn));

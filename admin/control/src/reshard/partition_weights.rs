@@ -51,7 +51,7 @@ pub(super) async fn weigh_groups(
             Some(loads) => weights(&tables, loads),
             None if *by_size => {
                 let bytes = partition_bytes(cluster.meta.clone(), cluster.shards.clone(), &tables);
-                bytes.await.map_err(|e| refused(e.to_string()))?
+                bytes.await.map_err(refused)?
             }
             None => PartitionWeights::new(),
         };

@@ -76,11 +76,7 @@ fn blocking_job(refusal: &str) -> Option<u64> {
 async fn finish(client: &Client, job: u64) -> Result<(), CliError> {
     eprintln!("Finishing resharding job {job}, which closes its rollback window.");
     let goal = Goal::Finished;
-    let request = CommandRequest {
-        command: AdminCommand::SetReshardGoal { job, goal },
-        dry_run: false,
-        expected_epoch: None,
-    };
+    let request = CommandRequest::new(AdminCommand::SetReshardGoal { job, goal });
     let _: CommandResponse = client.post("/v1/commands", &request).await?;
     Ok(())
 }
