@@ -47,6 +47,7 @@ const LEASE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEADER_CONTACT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Name of the file that stores a node's log and snapshot.
 const FILE: &str = "meta.redb";
+const NOT_LEADER: &str = "this node is not the leader";
 
 /// An error starting a node.
 #[derive(Debug, thiserror::Error)]
@@ -251,6 +252,14 @@ impl MetaNode {
         self.0.http.as_ref().ok_or_else(none)
     }
 
+    /// Returns the client with which to forward a request to the leader, if that is allowed.
+    fn forwarder(&self, forwarding: Forwarding) -> Result<&Http, MetaError> {
+        match forwarding {
+            Forwarding::Allowed => self.http(),
+            Forwarding::Forbidden => Err(MetaError::Unavailable(NOT_LEADER.to_string())),
+        }
+    }
+
     /// Commits a proposal, forwarding it to the leader if that is allowed. Retrying the same proposal is
     /// safe.
     pub async fn commit_proposal(
@@ -278,7 +287,7 @@ impl MetaNode {
             }
             if let Some(address) = to {
                 if forwarding == Forwarding::Forbidden {
-                    why = "this node is not the leader".to_string();
+                    why = NOT_LEADER.to_string();
                     break;
                 }
                 let sent = self.http()?.submit(
@@ -395,15 +404,11 @@ impl MetaNode {
     ) -> Result<RenewReply, MetaError> {
         // A renewal needs no consensus. Only fencing does, and that goes through the log.
         match self.last_known_leader()? {
-            Some(address) if forwarding == Forwarding::Allowed => {
-                let sent =
-                    self.http()?
-                        .post(&address, "/v1/renew?forwarded=1", &renew, ATTEMPT_TIMEOUT);
+            Some(address) => {
+                let http = self.forwarder(forwarding)?;
+                let sent = http.post(&address, "/v1/renew?forwarded=1", &renew, ATTEMPT_TIMEOUT);
                 Ok(sent.await?)
             }
-            Some(_) => Err(MetaError::Unavailable(
-                "this node is not the leader".to_string(),
-            )),
             None => {
                 // A new leader may not have applied the registration yet.
                 let applied = self.0.machine.with_state(|s| s.last_incarnation);
@@ -515,13 +520,11 @@ impl MetaNode {
     pub async fn read(&self, forwarding: Forwarding) -> Result<State, MetaError> {
         match self.leader().await? {
             None => Ok(self.0.machine.state()),
-            Some(address) if forwarding == Forwarding::Allowed => {
+            Some(address) => {
+                let http = self.forwarder(forwarding)?;
                 let path = "/v1/state?forwarded=1";
-                Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
+                Ok(http.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable(
-                "this node is not the leader".to_string(),
-            )),
         }
     }
 
@@ -538,13 +541,11 @@ impl MetaNode {
                 let view = |s: &State| leases.view(&s.incarnations, now);
                 Ok(self.0.machine.with_state(view))
             }
-            Some(address) if forwarding == Forwarding::Allowed => {
+            Some(address) => {
+                let http = self.forwarder(forwarding)?;
                 let path = "/v1/proxies?forwarded=1";
-                Ok(self.http()?.get(&address, path, ATTEMPT_TIMEOUT).await?)
+                Ok(http.get(&address, path, ATTEMPT_TIMEOUT).await?)
             }
-            Some(_) => Err(MetaError::Unavailable(
-                "this node is not the leader".to_string(),
-            )),
         }
     }
 }

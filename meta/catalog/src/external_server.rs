@@ -85,9 +85,7 @@ impl Catalog {
         let uses = |m: &TableMove| m.before == placement || m.after == placement;
         for (id, reshard) in &self.reshards {
             if let Some(moved) = reshard.spec.tables.iter().find(|m| uses(m)) {
-                let object = moved.name.to_string();
-                let text = reshard.spec.text.clone();
-                return Err(Rejected::Resharding(id.0, object, text));
+                return Err(reshard.conflict(*id, &moved.name));
             }
         }
         let mut jobs = self.jobs.values();

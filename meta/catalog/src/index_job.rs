@@ -234,9 +234,7 @@ impl Catalog {
             let interferes =
                 reshard.spec.changes_shards() || written.iter().any(|t| reshard.moves(t));
             if interferes && !matches!(reshard.phase, ReshardPhase::Cleanup(_)) {
-                let object = table.name.to_string();
-                let text = reshard.spec.text.clone();
-                return Err(Rejected::Resharding(id.0, object, text));
+                return Err(reshard.conflict(*id, &table.name));
             }
         }
         self.last_id += 1;

@@ -410,6 +410,11 @@ pub struct TableProgress {
 }
 
 impl Reshard {
+    /// Returns the rejection of a change to `object`, which this job holds.
+    pub(crate) fn conflict(&self, id: JobId, object: impl std::fmt::Display) -> Rejected {
+        Rejected::Resharding(id.0, object.to_string(), self.spec.text.clone())
+    }
+
     /// Returns true if the job moves `table`.
     pub fn moves(&self, table: &TableName) -> bool {
         self.spec.tables.iter().any(|t| t.name == *table)
@@ -512,11 +517,7 @@ impl Catalog {
         };
         match self.reshards.iter().find(|(_, r)| blocks_new_shard(r)) {
             None => Ok(()),
-            Some((id, r)) => {
-                let object = "every shard".to_string();
-                let text = r.spec.text.clone();
-                Err(Rejected::Resharding(id.0, object, text))
-            }
+            Some((id, r)) => Err(r.conflict(*id, "every shard")),
         }
     }
 
@@ -525,11 +526,7 @@ impl Catalog {
         let mut all = self.reshards.iter();
         match all.find(|(_, r)| !r.spec.leaves.is_empty()) {
             None => Ok(()),
-            Some((id, r)) => {
-                let object = "every shard".to_string();
-                let text = r.spec.text.clone();
-                Err(Rejected::Resharding(id.0, object, text))
-            }
+            Some((id, r)) => Err(r.conflict(*id, "every shard")),
         }
     }
 

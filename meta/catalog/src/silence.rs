@@ -2,13 +2,12 @@
 
 use crate::command::Rejected;
 use crate::model::Catalog;
+use crate::traffic::check_single_lines;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Maximum number of silences.
 pub(crate) const SILENCES_MAX: usize = 100;
-/// Maximum length of a name or reason, in bytes.
-const TEXT_BYTES_MAX: usize = 400;
 
 /// An alert silence. It matches the alerts that equal it in every field that is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,16 +44,11 @@ impl Silence {
     }
 
     fn check(&self) -> Result<(), String> {
-        let mut texts = [&self.alert, &self.subject]
+        let texts = [&self.alert, &self.subject]
             .into_iter()
             .flatten()
             .chain([&self.reason]);
-        if texts.any(|t| t.len() > TEXT_BYTES_MAX || t.contains(char::is_control)) {
-            return Err(format!(
-                "names and reasons must be a single line of at most {TEXT_BYTES_MAX} bytes"
-            ));
-        }
-        Ok(())
+        check_single_lines(texts)
     }
 }
 

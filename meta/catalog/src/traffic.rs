@@ -10,6 +10,18 @@ pub(crate) const TRAFFIC_RULES_MAX: usize = 100;
 /// Maximum length of a name or reason, in bytes.
 const TEXT_BYTES_MAX: usize = 400;
 
+/// Fails if a name or reason is too long or has control characters.
+pub(crate) fn check_single_lines<'a>(
+    mut texts: impl Iterator<Item = &'a String>,
+) -> Result<(), String> {
+    if texts.any(|t| t.len() > TEXT_BYTES_MAX || t.contains(char::is_control)) {
+        return Err(format!(
+            "names and reasons must be a single line of at most {TEXT_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(())
+}
+
 /// A traffic rule. It matches the statements that equal it in every field that is set, and blocks them if it
 /// has no limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,12 +59,7 @@ pub struct TrafficRule {
 impl TrafficRule {
     fn check(&self) -> Result<(), String> {
         let names = [&self.digest, &self.user, &self.database, &self.client];
-        let mut texts = names.into_iter().flatten().chain([&self.reason]);
-        if texts.any(|t| t.len() > TEXT_BYTES_MAX || t.contains(char::is_control)) {
-            return Err(format!(
-                "names and reasons must be a single line of at most {TEXT_BYTES_MAX} bytes"
-            ));
-        }
+        check_single_lines(names.into_iter().flatten().chain([&self.reason]))?;
         let is_digest = |d: &String| d.len() == 16 && d.bytes().all(|b| b.is_ascii_hexdigit());
         if !self.digest.as_ref().is_none_or(is_digest) {
             return Err("a digest must have 16 hexadecimal digits".to_string());

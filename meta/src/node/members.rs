@@ -35,7 +35,7 @@ impl MetaNode {
             |id: u64| MetaError::Rejected(catalog::Rejected::Missing(format!("node {id}")));
         let invalid = |why: String| MetaError::Rejected(catalog::Rejected::Invalid(why));
         let call = async {
-            match change {
+            let done = match change {
                 MemberChange::Add { id, address } => {
                     if let Some(m) = find(*id).filter(|m| m.address != *address) {
                         let why = format!(
@@ -46,17 +46,12 @@ impl MetaNode {
                     }
                     self.check_new_node(*id, address).await?;
                     let node = BasicNode::new(address);
-                    let added = raft.add_learner(*id, node, true).await;
-                    added
-                        .map(drop)
-                        .map_err(|e| MetaError::Unavailable(e.to_string()))
+                    raft.add_learner(*id, node, true).await
                 }
                 MemberChange::Promote { id } => {
                     find(*id).ok_or_else(|| missing(*id))?;
                     let add = ChangeMembers::AddVoterIds(BTreeSet::from([*id]));
-                    let done = raft.change_membership(add, false).await;
-                    done.map(drop)
-                        .map_err(|e| MetaError::Unavailable(e.to_string()))
+                    raft.change_membership(add, false).await
                 }
                 MemberChange::Remove { id } => {
                     let member = find(*id).ok_or_else(|| missing(*id))?;
@@ -74,11 +69,11 @@ impl MetaNode {
                         MemberRole::Learner => ChangeMembers::RemoveNodes(ids),
                         _ => ChangeMembers::RemoveVoters(ids),
                     };
-                    let done = raft.change_membership(remove, false).await;
-                    done.map(drop)
-                        .map_err(|e| MetaError::Unavailable(e.to_string()))
+                    raft.change_membership(remove, false).await
                 }
-            }
+            };
+            done.map(drop)
+                .map_err(|e| MetaError::Unavailable(e.to_string()))
         };
         let late = |_| MetaError::Unknown("the membership change timed out".to_string());
         tokio::time::timeout(MEMBERSHIP_TIMEOUT, call)
@@ -97,16 +92,13 @@ impl MetaNode {
                 self.apply_member_change(&change).await?;
                 Ok(self.view())
             }
-            Some(address) if forwarding == Forwarding::Allowed => {
+            Some(address) => {
+                let http = self.forwarder(forwarding)?;
                 let path = "/v1/members?forwarded=1";
-                Ok(self
-                    .http()?
+                Ok(http
                     .post(&address, path, &change, MEMBERSHIP_TIMEOUT)
                     .await?)
             }
-            Some(_) => Err(MetaError::Unavailable(
-                "this node is not the leader".to_string(),
-            )),
         }
     }
 }

@@ -22,7 +22,7 @@ const PURGED: &str = "purged";
 #[derive(Clone)]
 pub struct LogStore(pub Arc<dyn Disk>);
 
-fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, e: DiskError) -> StorageError {
+pub(super) fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, e: DiskError) -> StorageError {
     StorageIOError::new(subject, verb, AnyError::new(&e)).into()
 }
 

@@ -1,13 +1,13 @@
 //! The Raft state machine: applies committed entries, notifies catalog watchers, and writes snapshots.
 
-use super::log_store::{blocking, decode, encode_as};
+use super::log_store::{blocking, decode, encode_as, failed};
 use super::{LogEntry, LogId, StorageError, TypeConfig};
 use crate::disk::{Disk, DiskError, DiskResult, Durable};
 use catalog::{Catalog, Change, ChangeResult, Command, State};
 use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{
-    AnyError, BasicNode, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
-    SnapshotMeta, StorageIOError, StoredMembership,
+    BasicNode, EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder,
+    SnapshotMeta, StoredMembership,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
@@ -67,10 +67,6 @@ pub struct StateMachine {
 fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     // Poisoning can be ignored: the state is replaced as a whole or changed by code that does not panic.
     m.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn failed(subject: ErrorSubject<u64>, verb: ErrorVerb, e: DiskError) -> StorageError {
-    StorageIOError::new(subject, verb, AnyError::new(&e)).into()
 }
 
 impl StateMachine {

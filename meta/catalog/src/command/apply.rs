@@ -218,9 +218,7 @@ impl Catalog {
         self.check_no_shard_leaving()?;
         if let Some((id, joining)) = self.reshards.iter().find(|(_, r)| !r.spec.joins.is_empty()) {
             // The DDL would not reach the joining shard.
-            let object = "every shard".to_string();
-            let text = joining.spec.text.clone();
-            return Err(Rejected::Resharding(id.0, object, text));
+            return Err(joining.conflict(*id, "every shard"));
         }
         self.last_id += 1;
         let job = new.clone().start(JobId(self.last_id));
@@ -329,9 +327,7 @@ impl Catalog {
                 }
             };
             if let Some(o) = objects.iter().find(moved) {
-                let object = o.to_string();
-                let text = reshard.spec.text.clone();
-                return Err(Rejected::Resharding(id.0, object, text));
+                return Err(reshard.conflict(*id, o));
             }
         }
         Ok(())

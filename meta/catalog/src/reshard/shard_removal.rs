@@ -28,10 +28,6 @@ pub fn claims_on(job: JobId) -> TableName {
     TableName::new("", format!("claims on resharding job {}", job.0))
 }
 
-fn invalid(why: String) -> Rejected {
-    Rejected::Invalid(why)
-}
-
 fn has_rows_on(table: &Table, shard: ShardId) -> bool {
     match &table.placement {
         Placement::Single(s) | Placement::View(s) => *s == shard,
@@ -102,19 +98,19 @@ impl Catalog {
         if !self.placement_has(&Placement::Reference, Capability::NativeSql)
             && self.dialect_shard().is_some_and(|s| s.id == shard)
         {
-            return Err(invalid(format!(
+            return Err(Rejected::Invalid(format!(
                 "{name} is the dialect shard: remove the PostgreSQL shards first"
             )));
         }
         let mut others = self.shards.values().filter(|s| s.id != shard);
         if others.all(|s| s.disabled) {
-            return Err(invalid(
+            return Err(Rejected::Invalid(
                 "no other shard is enabled to take new tables".to_string(),
             ));
         }
         let is_view = |t: &&Table| matches!(t.placement, Placement::View(_));
         if let Some(view) = self.tables_only_on(shard).find(is_view) {
-            return Err(invalid(format!(
+            return Err(Rejected::Invalid(format!(
                 "the view {} is defined on {name}: drop it, and recreate it after its tables have moved",
                 view.name
             )));
@@ -129,13 +125,13 @@ impl Catalog {
             if tables.len() > LISTED_TABLES_MAX {
                 names.push(format!("{} more", tables.len() - LISTED_TABLES_MAX));
             }
-            return Err(invalid(format!(
+            return Err(Rejected::Invalid(format!(
                 "{name} still has rows of {}: move them first (shardctl shard remove {name} --drain)",
                 names.join(", ")
             )));
         }
         if let Some((id, other)) = self.reshards.iter().next() {
-            return Err(invalid(format!(
+            return Err(Rejected::Invalid(format!(
                 "resharding job {} has not finished ({}): its rollback may need {name}; finish it with \
                  `shardctl reshard finish {}`",
                 id.0, other.spec.text, id.0
