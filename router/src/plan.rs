@@ -467,8 +467,12 @@ impl<'a> Planner<'a> {
             if !accounts.is_empty() {
                 return Ok(utility::local::plan(Local::AccountTables(accounts)));
             }
-            let scope = (self.ctx.catalog, self.ctx.in_virtual_database);
-            let known = virtual_tables::find(scope, self.text, self.tokens);
+            let known = virtual_tables::find(
+                self.ctx.catalog,
+                self.ctx.in_virtual_database,
+                self.text,
+                self.tokens,
+            );
             if !known.is_empty() {
                 return Ok(utility::local::plan(Local::VirtualTables(known)));
             }

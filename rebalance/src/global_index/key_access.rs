@@ -91,7 +91,7 @@ impl KeyAccess {
             return Ok(Vec::new());
         };
         let shard = |rows: &KeyReader, value: &KeyTuple, cache: &TextKeyCache| {
-            rows.keys.entry_shard((&rows.key, &*index), value, cache)
+            rows.keys.entry_shard(&rows.key, &index, value, cache)
         };
         self.with_weights(values, shard).await
     }

@@ -152,12 +152,20 @@ fn timestamp(local: &str, utc_offset_s: i32) -> Option<String> {
     is_in_range.then(|| utc.format(DATETIME).to_string())
 }
 
-/// Returns NOW() with `fraction` digits, in the session's time zone unless `is_utc`.
-pub fn now(execution: &Invocation<'_>, fraction: u32, is_utc: bool) -> Option<String> {
-    let offset_s = if is_utc {
-        0
-    } else {
-        execution.settings.utc_offset_s?
+/// The time zone in which the current time is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClockZone {
+    /// The session's, as for DATETIME.
+    Session,
+    /// UTC, as for TIMESTAMP.
+    Utc,
+}
+
+/// Returns NOW() with `fraction` digits.
+pub fn now(execution: &Invocation<'_>, fraction: u32, zone: ClockZone) -> Option<String> {
+    let offset_s = match zone {
+        ClockZone::Session => execution.settings.utc_offset_s?,
+        ClockZone::Utc => 0,
     };
     let local = execution
         .now
@@ -178,9 +186,13 @@ pub(crate) fn store_now(
     precision: u32,
 ) -> Option<String> {
     match column.kind {
-        Kind::DateTime { fraction } if precision <= fraction => now(execution, precision, false),
+        Kind::DateTime { fraction } if precision <= fraction => {
+            now(execution, precision, ClockZone::Session)
+        }
         // In a zone with daylight saving time, the local time can be ambiguous.
-        Kind::Timestamp { fraction } if precision <= fraction => now(execution, precision, true),
+        Kind::Timestamp { fraction } if precision <= fraction => {
+            now(execution, precision, ClockZone::Utc)
+        }
         _ => None,
     }
 }

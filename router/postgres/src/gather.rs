@@ -165,18 +165,6 @@ struct Need {
     is_target: bool,
 }
 
-impl Need {
-    fn all_rows(lock: Option<Lock>, is_target: bool) -> Self {
-        Self {
-            condition: "true".to_string(),
-            limit: None,
-            is_exact: false,
-            lock,
-            is_target,
-        }
-    }
-}
-
 impl Translator<'_> {
     /// Returns the source `own`, with the alias `r`, joined to the tables that no outer join can leave out:
     /// their scope, the others' FROM items, and the conditions, each with true if it is from `own`'s ON
@@ -328,7 +316,10 @@ impl Translator<'_> {
         if matches!(statement, SyntaxTree::Insert(insert) if self.names(&insert.table, table)) {
             needs.push(Need {
                 condition: "false".to_string(),
-                ..Need::all_rows(None, true)
+                limit: None,
+                is_exact: false,
+                lock: None,
+                is_target: true,
             });
         }
         for (n, part) in statement.parts().into_iter().enumerate() {
@@ -338,7 +329,13 @@ impl Translator<'_> {
                 Part::Unknown(tokens)
                     if possible_tables(execution, tokens.clone()).contains(&table.name) =>
                 {
-                    needs.push(Need::all_rows(unknown_lock(execution, tokens), is_target));
+                    needs.push(Need {
+                        condition: "true".to_string(),
+                        limit: None,
+                        is_exact: false,
+                        lock: unknown_lock(execution, tokens),
+                        is_target,
+                    });
                 }
                 Part::Unknown(_) => {}
                 Part::Block(block) => {
@@ -368,7 +365,7 @@ pub fn plan(
     tables: &[Rc<PgTable>],
     pushdown: Pushdown,
 ) -> Result<PgGather, Obstacle> {
-    let mut t = Translator::new(execution, tables, true);
+    let mut t = Translator::new(execution, tables).for_one_execution();
     let mut reads = Vec::new();
     let mut copied = Vec::new();
     let mut locks = Vec::new();

@@ -62,7 +62,7 @@ pub fn translate(
     statement: &SyntaxTree,
     tables: &[Rc<PgTable>],
 ) -> Result<(PgTranslation, Pins), Obstacle> {
-    let mut t = Translator::new(execution, tables, false);
+    let mut t = Translator::new(execution, tables);
     let translation = match statement {
         _ if execution.settings.is_unusual => return Err("this sql_mode or session setting".into()),
         // After a lock wait, PostgreSQL would still evaluate it in the statement's old snapshot.

@@ -134,8 +134,8 @@ pub fn parse(mut at: Cursor<'_>) -> Option<AccountStatement> {
         verb @ ("GRANT" | "REVOKE") => privileges::parse(c, verb == "REVOKE"),
         verb => {
             let or_replace = c.eat_all(&["OR", "REPLACE"]);
-            let are_roles = c.eat_one(&["USER", "ROLE"])? == "ROLE";
-            definition(c, verb, or_replace, are_roles)
+            let noun = c.eat_one(&["USER", "ROLE"])?;
+            definition(c, verb, or_replace, noun)
         }
     };
     c.eat_op(Op::Semicolon);
@@ -147,8 +147,9 @@ fn definition(
     cursor: &mut Cursor<'_>,
     verb: &str,
     or_replace: bool,
-    are_roles: bool,
+    noun: &str,
 ) -> ParseResult<AccountStatement> {
+    let are_roles = noun == "ROLE";
     if verb == "CREATE" {
         let existing = match cursor.eat_all(&["IF", "NOT", "EXISTS"]) {
             _ if or_replace => IfAccountExists::Replace,

@@ -164,11 +164,22 @@ pub fn parse(cursor: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     None
 }
 
+/// The words between CREATE and TABLE.
+#[derive(Clone, Copy)]
+struct TableModifiers {
+    or_replace: bool,
+    temporary: bool,
+}
+
 fn create(mut cursor: Cursor<'_>) -> Option<Result<Ddl, ClauseError>> {
     let or_replace = cursor.eat_all(&["OR", "REPLACE"]);
     let temporary = cursor.eat("TEMPORARY");
     if cursor.eat("TABLE") {
-        return create_table(cursor, or_replace, temporary);
+        let modifiers = TableModifiers {
+            or_replace,
+            temporary,
+        };
+        return create_table(cursor, modifiers);
     }
     if cursor.eat_any(&["DATABASE", "SCHEMA"]) {
         return create_database(cursor);
@@ -293,16 +304,15 @@ fn create_index(mut cursor: Cursor<'_>, unique: bool) -> Option<Ddl> {
 
 fn create_table(
     mut cursor: Cursor<'_>,
-    or_replace: bool,
-    temporary: bool,
+    modifiers: TableModifiers,
 ) -> Option<Result<Ddl, ClauseError>> {
     let if_not_exists = cursor.eat_all(&["IF", "NOT", "EXISTS"]);
     let table = cursor.object_name()?;
     let mut out = CreateTable {
         table,
-        temporary,
+        temporary: modifiers.temporary,
         if_not_exists,
-        or_replace,
+        or_replace: modifiers.or_replace,
         like: None,
         query: None,
         rule: None,

@@ -22,15 +22,6 @@ pub enum InsertVerb {
 }
 
 impl InsertVerb {
-    /// Chooses the verb from a statement's REPLACE and IGNORE keywords.
-    pub fn of(replace: bool, ignore: bool) -> Self {
-        match (replace, ignore) {
-            (true, _) => Self::Replace,
-            (false, true) => Self::Ignore,
-            (false, false) => Self::Insert,
-        }
-    }
-
     /// Builds the statement for a quoted table and column list; `rows` is a query or a VALUES clause.
     pub fn text(self, table: &str, columns: &str, rows: &str) -> String {
         let verb = match self {
@@ -129,6 +120,17 @@ pub struct Insert {
     pub on_duplicate: Option<Vec<String>>,
     /// The statement has a RETURNING clause.
     pub returning: bool,
+}
+
+impl Insert {
+    /// The verb that the REPLACE and IGNORE keywords make.
+    pub fn verb(&self) -> InsertVerb {
+        match (self.replace, self.ignore) {
+            (true, _) => InsertVerb::Replace,
+            (false, true) => InsertVerb::Ignore,
+            (false, false) => InsertVerb::Insert,
+        }
+    }
 }
 
 /// Parses INSERT or REPLACE; returns `None` for other statements and for unrecognized syntax.

@@ -441,7 +441,8 @@ impl Lexer<'_, '_> {
             self.out.version_comment = true;
             if version == CLAUSE_VERSION && self.has_clause(end) {
                 self.skip_nested(start)?;
-                (self.in_version, self.clause_end) = (Some(start), Some(self.pos));
+                self.in_version = Some(start);
+                self.clause_end = Some(self.pos);
                 self.pos = end;
                 return Ok(());
             }
@@ -553,10 +554,10 @@ impl Lexer<'_, '_> {
         Ok(())
     }
 
-    fn operator(&mut self, b: u8) {
+    fn operator(&mut self, first: u8) {
         let next = self.at(self.pos + 1);
         let third = self.at(self.pos + 2);
-        let (op, len) = match (b, next, third) {
+        let (op, len) = match (first, next, third) {
             (b'<', b'=', b'>') => (Op::NullSafeEq, 3),
             (b'-', b'>', b'>') => (Op::LongArrow, 3),
             (b'<', b'=', _) => (Op::Le, 2),
@@ -568,7 +569,7 @@ impl Lexer<'_, '_> {
             (b'&', b'&', _) => (Op::AndAnd, 2),
             (b':', b'=', _) => (Op::Assign, 2),
             (b'-', b'>', _) => (Op::Arrow, 2),
-            _ => (single(b), 1),
+            _ => (single(first), 1),
         };
         self.push(TokenKind::Op(op), self.pos, self.pos + len);
         if op == Op::Semicolon {

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 /// True for a character that all servers fold to the same lower-case letter. Their case tables come from
 /// different Unicode versions, and map `İ` and the Kelvin sign to ASCII letters, which could turn an
 /// identifier into a keyword.
-fn folds_consistently(c: char) -> bool {
+fn folds_consistently(character: char) -> bool {
     matches!(
-        u32::from(c),
+        u32::from(character),
         0..=0x12f
             | 0x131..=0x21f
             | 0x386..=0x3ab

@@ -11,7 +11,7 @@ mod select;
 mod unaliased_items;
 
 pub use from::FromParts;
-pub use select::{Clause, SELECT_MODIFIERS, SelectClauses, TailClauses};
+pub use select::{Clause, ClauseGrammar, SELECT_MODIFIERS, SelectClauses, TailClauses};
 
 use crate::budget;
 use crate::lexer::{Op, Token, TokenKind};

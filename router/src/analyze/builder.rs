@@ -8,7 +8,7 @@ use crate::analyze::expr_children::{Part, window_parts};
 use crate::analyze::from::FromRanges;
 use crate::analyze::instance::TableInstanceId;
 use errors::ReadError;
-use sql::outline::{Clause, Outline, SelectClauses, TailClauses};
+use sql::outline::{Clause, ClauseGrammar, Outline, SelectClauses, TailClauses};
 use sql::parse::token_at;
 use sql::{Token, TokenRange, budget};
 use sqlparser::ast::{self, Expr, GroupByExpr, LimitClause, OrderByKind, SetExpr, TableFactor};
@@ -95,7 +95,7 @@ impl<'a> Builder<'a> {
         self.out.queries[id].body = body;
         let rest = at.map(|at| TokenRange::new(at, end));
         if let (Some(rest), Some(outline)) = (rest, &self.outline) {
-            self.out.queries[id].clauses = outline.tail(rest, false);
+            self.out.queries[id].clauses = outline.tail(rest, ClauseGrammar::Query);
         }
         self.tail(id, query);
         self.block = outside;

@@ -2,7 +2,7 @@
 
 use crate::analyze::context::PlanContext;
 use crate::analyze::unknown_call::needs_no_space;
-use crate::parse::functions::{self, RowScope};
+use crate::parse::functions::{self, NameQuoting, RowScope};
 use errors::Obstacle;
 use sql::outline::Outline;
 use sql::parse::token_at;
@@ -36,12 +36,12 @@ pub struct Call {
 impl Call {
     /// Builds a call from its AST node.
     pub(super) fn of(
-        f: &Function,
+        call: &Function,
         ctx: PlanContext<'_>,
         tokens: &[Token],
         outline: Option<&Outline<'_>>,
     ) -> Self {
-        let parts = crate::analyze::scope::parts(&f.name);
+        let parts = crate::analyze::scope::parts(&call.name);
         let function = match parts.as_deref() {
             // With a space before the parenthesis, such a name refers to a stored function.
             Some([name])
@@ -52,23 +52,27 @@ impl Call {
             {
                 None
             }
-            Some([name]) => functions::find(&name.value, name.quote_style.is_some(), ctx.flavor),
+            Some([name]) => functions::find(
+                &name.value,
+                NameQuoting::of(name.quote_style.is_some()),
+                ctx.flavor,
+            ),
             // A name qualified by a database always refers to a stored function.
             _ => None,
         };
-        let (has_arguments, distinct) = match &f.args {
+        let (has_arguments, distinct) = match &call.args {
             FunctionArguments::None => (false, None),
             FunctionArguments::Subquery(_) => (true, None),
             FunctionArguments::List(l) => (!l.args.is_empty(), l.duplicate_treatment),
         };
-        let ranges = outline.and_then(|o| locate_call(f, tokens, o));
+        let ranges = outline.and_then(|o| locate_call(call, tokens, o));
         Self {
-            name: f.name.to_string(),
+            name: call.name.to_string(),
             function,
             is_stored: false,
             has_arguments,
             is_distinct: distinct == Some(DuplicateTreatment::Distinct),
-            is_windowed: f.over.is_some(),
+            is_windowed: call.over.is_some(),
             tokens: ranges.map(|p| p.0),
             arguments: ranges.and_then(|p| p.1),
         }

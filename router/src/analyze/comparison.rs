@@ -79,7 +79,7 @@ const NUMERIC: [&str; 34] = [
     "BIT_COUNT",
 ];
 
-/// How the values of `expr` compare; `None` if uncertain. `definition` returns the table of a column reference.
+/// How the values of `expr` compare; `None` if uncertain. `definition` returns the table of a column.
 pub fn comparison<'d>(
     expr: &Expr,
     definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,
@@ -115,7 +115,7 @@ pub fn comparison<'d>(
     }
 }
 
-/// True if evaluating `expression` a second time cannot raise an error or warning that the first evaluation did not.
+/// True if evaluating `expression` again cannot raise an error or warning that the first evaluation did not.
 pub fn is_quiet<'d>(
     expression: &Expr,
     definition: &impl Fn(&Expr) -> Option<&'d TableDefinition>,

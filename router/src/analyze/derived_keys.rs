@@ -6,6 +6,7 @@ use crate::analyze::block::{Block, BlockId, Body, FromItem, ItemKind, QueryId};
 use crate::analyze::column_origin::DEPTH_MAX;
 use crate::analyze::instance::{TableInstance, TableInstanceId};
 use crate::analyze::key_constraints::KeyColumnRef;
+use crate::analyze::semi_join::InstanceColumn;
 use catalog::{KeyColumn, SameName};
 use sql::budget;
 
@@ -99,7 +100,11 @@ impl<'a> Analysis<'a> {
         }
         for (inner, part) in sources {
             let name = &self.instances[inner].key_columns()[part].name;
-            if may_filter && self.is_block_partitioned_by((inner, name)) {
+            let filtered = InstanceColumn {
+                instance: inner,
+                name,
+            };
+            if may_filter && self.is_block_partitioned_by(filtered) {
                 self.constraints.edges.push((own, (inner, part)));
             }
         }

@@ -103,12 +103,12 @@ mod tests {
     use catalog::Catalog;
     use sql::{Flavor, LexMode, Lexed};
 
-    /// Runs `f` on the analysis of `sql` against an empty catalog.
-    fn analyzed<T>(sql: &str, f: impl Fn(&Analysis<'_>) -> T) -> T {
+    /// Runs `inspect` on the analysis of `sql` against an empty catalog.
+    fn analyzed<T>(sql: &str, inspect: impl Fn(&Analysis<'_>) -> T) -> T {
         let mode = LexMode::default();
         let flavor = Flavor::default();
-        let l = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
-        let parsed = sql::parse::parse(sql.as_bytes(), &l.tokens, mode).unwrap();
+        let lexed = Lexed::new(sql.as_bytes(), mode, flavor).unwrap();
+        let parsed = sql::parse::parse(sql.as_bytes(), &lexed.tokens, mode).unwrap();
         let catalog = Catalog::default();
         let ctx = PlanContext {
             in_virtual_database: false,
@@ -117,7 +117,7 @@ mod tests {
             mode,
             flavor,
         };
-        f(&Analysis::of(ctx, sql.as_bytes(), &l.tokens, &parsed))
+        inspect(&Analysis::of(ctx, sql.as_bytes(), &lexed.tokens, &parsed))
     }
 
     #[test]

@@ -41,14 +41,16 @@ impl<'a> Analysis<'a> {
         let outline = self.outline.as_ref()?;
         let arms = split(
             outline,
-            (condition.expr, condition.tokens?),
+            condition.expr,
+            condition.tokens?,
             &BinaryOperator::Or,
         )?;
-        let of_arm = |arm| {
-            let conjuncts = split(outline, arm, &BinaryOperator::And)?.into_iter();
-            let own = Vec::from_iter(
-                conjuncts.filter_map(|part| self.typed_predicate(id, condition, part)),
-            );
+        let of_arm = |(arm, tokens)| {
+            let conjuncts = split(outline, arm, tokens, &BinaryOperator::And)?.into_iter();
+            let own =
+                Vec::from_iter(conjuncts.filter_map(|(part, tokens)| {
+                    self.typed_predicate(id, condition, part, tokens)
+                }));
             (!own.is_empty()).then_some(own)
         };
         arms.into_iter().map(of_arm).collect()
@@ -93,11 +95,13 @@ pub(crate) fn rejects_nulls(condition: &AnalyzedExpr<'_>, id: TableInstanceId) -
 /// The operands of a chain of `operator`, without parentheses; `None` if the tokens and the AST disagree.
 fn split<'e>(
     outline: &Outline<'_>,
-    (mut expr, mut tokens): (&'e Expr, TokenRange),
+    mut expr: &'e Expr,
+    mut tokens: TokenRange,
     operator: &BinaryOperator,
 ) -> Option<Vec<(&'e Expr, TokenRange)>> {
     while let Expr::Nested(inner) = expr {
-        (expr, tokens) = (inner, outline.strip_parentheses(tokens)?);
+        expr = inner;
+        tokens = outline.strip_parentheses(tokens)?;
     }
     let operands = chain_operands(expr, operator);
     let ranges = match operator {

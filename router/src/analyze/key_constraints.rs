@@ -141,11 +141,11 @@ impl KeyConstraints {
 }
 
 /// Combines two constraints on one column into one that they imply: the shorter value list, or both bounds.
-fn narrower(a: &Domain, b: &Domain) -> Domain {
-    match (a, b) {
-        (Domain::Points(x), Domain::Points(y)) if y.len() < x.len() => b.clone(),
-        (Domain::Points(_), _) => a.clone(),
-        (_, Domain::Points(_)) => b.clone(),
+fn narrower(left: &Domain, right: &Domain) -> Domain {
+    match (left, right) {
+        (Domain::Points(x), Domain::Points(y)) if y.len() < x.len() => right.clone(),
+        (Domain::Points(_), _) => left.clone(),
+        (_, Domain::Points(_)) => right.clone(),
         (Domain::Between(l1, h1), Domain::Between(l2, h2)) => {
             Domain::Between(l1.or(*l2), h1.or(*h2))
         }

@@ -60,11 +60,11 @@ impl<'a> Analysis<'a> {
             .filter(|_| self.preserves_rows(block, i))
     }
 
-    /// The LIMIT of a block that does not combine rows, if it is ordered by columns of instance `table_instance_id` only.
+    /// The LIMIT of a block that does not combine rows, if it is ordered by columns of `instance` only.
     pub(crate) fn limit_of(
         &self,
         block: &Block<'a>,
-        table_instance_id: TableInstanceId,
+        instance: TableInstanceId,
     ) -> Option<LimitPushdown> {
         let is_ungrouped = block.group_by.is_empty()
             && block.having.is_empty()
@@ -92,10 +92,10 @@ impl<'a> Analysis<'a> {
         };
         let order = order
             .iter()
-            .map(|item| self.sorted_by(block, table_instance_id, item));
+            .map(|item| self.sorted_by(block, instance, item));
         let order: Vec<(String, bool)> = order.collect::<Option<_>>()?;
         let is_sorted_by = |column: &String| order.iter().any(|(c, _)| c == column);
-        let table = self.instances[table_instance_id].table();
+        let table = self.instances[instance].table();
         let primary = table.and_then(|t| primary_key(&t.definition));
         let mut sorting = order
             .iter()

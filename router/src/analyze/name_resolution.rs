@@ -164,49 +164,49 @@ impl Uses {
 /// the expression.
 type Each<'f, 'a> = dyn FnMut(Clause, Option<&[TableInstanceId]>, &mut AnalyzedExpr<'a>) + 'f;
 
-/// Calls `f` for every expression of a block.
-fn expressions_mut<'a>(block: &mut Block<'a>, f: &mut Each<'_, 'a>) {
+/// Calls `visit` for every expression of a block.
+fn expressions_mut<'a>(block: &mut Block<'a>, visit: &mut Each<'_, 'a>) {
     for item in &mut block.items {
         if let ItemKind::Value(expression) = &mut item.kind {
-            f(Clause::Other, None, expression);
+            visit(Clause::Other, None, expression);
         }
     }
     for item in &mut block.from {
-        on_mut(item, f);
+        on_mut(item, visit);
     }
     let others = block.assignments.iter_mut().map(|a| &mut a.value);
     let others = others
         .chain(&mut block.conditions)
         .chain(&mut block.windows);
     let others = others.chain(block.order_by.iter_mut().map(|o| &mut o.value));
-    others.for_each(|p| f(Clause::Other, None, p));
+    others.for_each(|p| visit(Clause::Other, None, p));
     block
         .group_by
         .iter_mut()
-        .for_each(|p| f(Clause::Group, None, p));
+        .for_each(|p| visit(Clause::Group, None, p));
     block
         .having
         .iter_mut()
-        .for_each(|p| f(Clause::Having, None, p));
+        .for_each(|p| visit(Clause::Having, None, p));
 }
 
-fn on_mut<'a>(item: &mut FromItem<'a>, f: &mut Each<'_, 'a>) {
+fn on_mut<'a>(item: &mut FromItem<'a>, visit: &mut Each<'_, 'a>) {
     if let FromItem::Join(join) = item {
-        on_mut(&mut join.left, f);
-        on_mut(&mut join.right, f);
+        on_mut(&mut join.left, visit);
+        on_mut(&mut join.right, visit);
         let visible = &join.visible;
         join.on
             .iter_mut()
-            .for_each(|p| f(Clause::Other, Some(visible), p));
+            .for_each(|p| visit(Clause::Other, Some(visible), p));
     }
 }
 
-fn rows_mut<'a>(body: &mut Body<'a>, f: &mut dyn FnMut(&mut AnalyzedExpr<'a>)) {
+fn rows_mut<'a>(body: &mut Body<'a>, visit: &mut dyn FnMut(&mut AnalyzedExpr<'a>)) {
     match body {
-        Body::Rows(expressions) => expressions.iter_mut().for_each(f),
+        Body::Rows(expressions) => expressions.iter_mut().for_each(visit),
         Body::Set { left, right, .. } => {
-            rows_mut(left, f);
-            rows_mut(right, f);
+            rows_mut(left, visit);
+            rows_mut(right, visit);
         }
         Body::Block(_) | Body::Query(_) | Body::Unknown => {}
     }

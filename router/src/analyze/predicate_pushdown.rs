@@ -121,7 +121,8 @@ impl<'a> Analysis<'a> {
         &self,
         id: TableInstanceId,
         condition: &AnalyzedExpr<'_>,
-        (part, tokens): (&Expr, TokenRange),
+        part: &Expr,
+        tokens: TokenRange,
     ) -> Option<PushdownPredicate> {
         let is_inside = |c: &&ColumnRef<'_>| c.tokens.is_none_or(|own| tokens.holds(own));
         let columns = self.columns_of(id, condition.columns.iter().filter(is_inside))?;
@@ -167,8 +168,8 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// Appends the joins of `item` whose conditions filter instance `id`. Returns `None` if `id` is not in `item`,
-/// else whether it is on the nullable side of an outer join.
+/// Appends the joins of `item` whose conditions filter instance `id`. Returns `None` if `id` is not in
+/// `item`, else whether it is on the nullable side of an outer join.
 fn collect_filtering_joins<'s, 'a>(
     item: &'s FromItem<'a>,
     id: TableInstanceId,

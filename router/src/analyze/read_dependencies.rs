@@ -8,7 +8,7 @@ mod point_lookup;
 use crate::analyze::context::PlanContext;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::table_references::referenced_tables;
-use crate::parse::functions;
+use crate::parse::functions::{self, NameQuoting};
 use crate::parse::tokens::{is_any_word, is_word};
 use catalog::Table;
 use sql::cursor::Cursor;
@@ -90,14 +90,14 @@ fn is_harmless(ctx: PlanContext<'_>, text: &[u8], tokens: &[Token], at: usize) -
     }
     let quoted = t.kind == TokenKind::QuotedName;
     let name = name_of(text, t).filter(|_| t.end == open.start);
-    name.is_some_and(|n| functions::find(&n, quoted, ctx.flavor).is_some())
+    name.is_some_and(|n| functions::find(&n, NameQuoting::of(quoted), ctx.flavor).is_some())
 }
 
 /// True if the statement calls a function that returns the current database.
 fn reads_current_database(text: &[u8], tokens: &[Token]) -> bool {
     tokens.iter().any(|t| {
         let name = name_of(text, *t);
-        name.is_some_and(|n| functions::effects(n.as_bytes(), false).database)
+        name.is_some_and(|n| functions::effects(n.as_bytes(), NameQuoting::Bare).database)
     })
 }
 

@@ -3,12 +3,20 @@
 use crate::analyze::block::*;
 use crate::analyze::builder::Builder;
 use crate::analyze::scope::parts;
-use sql::outline::{Clause, SelectClauses, TailClauses};
+use sql::outline::{Clause, ClauseGrammar, SelectClauses, TailClauses};
 use sql::parse::token_at;
 use sql::{TokenKind, TokenRange};
 use sqlparser::ast::{
     self, AssignmentTarget, FromTable, SelectItem, SelectItemQualifiedWildcardKind,
 };
+
+/// The syntax of the clauses that UPDATE and DELETE have in common.
+struct DmlTail<'a> {
+    selection: Option<&'a ast::Expr>,
+    order_by: &'a [ast::OrderByExpr],
+    limit: Option<&'a ast::Expr>,
+    returning: Option<&'a Vec<SelectItem>>,
+}
 
 impl<'a> Builder<'a> {
     /// Analyzes the select list of a block.
@@ -74,7 +82,7 @@ impl<'a> Builder<'a> {
         };
         let whole = outline.whole();
         let clauses = outline.select(self.verb, whole.end);
-        let tail = outline.tail(TokenRange::new(clauses.end, whole.end), true);
+        let tail = outline.tail(TokenRange::new(clauses.end, whole.end), ClauseGrammar::Dml);
         (Some(clauses), tail)
     }
 
@@ -107,17 +115,13 @@ impl<'a> Builder<'a> {
         if update.from.is_some() || update.output.is_some() || update.or.is_some() {
             self.unsupported("a clause of this UPDATE");
         }
-        self.dml_tail(
-            id,
-            update.selection.as_ref(),
-            clauses,
-            &tail,
-            (
-                &update.order_by,
-                update.limit.as_ref(),
-                update.returning.as_ref(),
-            ),
-        );
+        let syntax = DmlTail {
+            selection: update.selection.as_ref(),
+            order_by: &update.order_by,
+            limit: update.limit.as_ref(),
+            returning: update.returning.as_ref(),
+        };
+        self.dml_tail(id, &syntax, clauses, &tail);
     }
 
     pub(super) fn delete(&mut self, delete: &'a ast::Delete) {
@@ -141,36 +145,30 @@ impl<'a> Builder<'a> {
         if delete.output.is_some() {
             self.unsupported("a clause of this DELETE");
         }
-        self.dml_tail(
-            id,
-            delete.selection.as_ref(),
-            clauses,
-            &tail,
-            (
-                &delete.order_by,
-                delete.limit.as_ref(),
-                delete.returning.as_ref(),
-            ),
-        );
+        let syntax = DmlTail {
+            selection: delete.selection.as_ref(),
+            order_by: &delete.order_by,
+            limit: delete.limit.as_ref(),
+            returning: delete.returning.as_ref(),
+        };
+        self.dml_tail(id, &syntax, clauses, &tail);
     }
 
     /// Analyzes the clauses common to UPDATE and DELETE: WHERE, ORDER BY, LIMIT and RETURNING.
     fn dml_tail(
         &mut self,
         id: BlockId,
-        selection: Option<&'a ast::Expr>,
+        syntax: &DmlTail<'a>,
         clauses: Option<SelectClauses>,
         tail: &TailClauses,
-        (order_by, limit, returning): (
-            &'a [ast::OrderByExpr],
-            Option<&'a ast::Expr>,
-            Option<&'a Vec<SelectItem>>,
-        ),
     ) {
-        let conditions = self.condition(selection, content(clauses.and_then(|c| c.conditions)));
-        let order_by = self.order(order_by, content(tail.order_by));
-        let limit = limit.map(|e| self.literal(e));
-        if let Some(returning) = returning {
+        let conditions = self.condition(
+            syntax.selection,
+            content(clauses.and_then(|c| c.conditions)),
+        );
+        let order_by = self.order(syntax.order_by, content(tail.order_by));
+        let limit = syntax.limit.map(|e| self.literal(e));
+        if let Some(returning) = syntax.returning {
             self.items(id, returning, content(tail.returning));
         }
         let block = &mut self.out.blocks[id];

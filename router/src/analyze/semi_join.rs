@@ -15,7 +15,11 @@ use catalog::definition::Column;
 use sqlparser::ast::{BinaryOperator, Expr};
 
 /// A column of a table instance.
-type InstanceColumn<'a> = (TableInstanceId, &'a str);
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct InstanceColumn<'a> {
+    pub instance: TableInstanceId,
+    pub name: &'a str,
+}
 
 /// A semi-join: rows of `to` are needed only if their value occurs in `from`. Both are catalog tables.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,15 +104,18 @@ impl<'a> Analysis<'a> {
             let filter_conditions = self.filter_conditions(i);
             for expression in filter_conditions.expressions {
                 let all = self.implied_pairs(expression).into_iter();
-                pairs.extend(all.filter(|(_, to)| to.0 == i));
+                pairs.extend(all.filter(|(_, to)| to.instance == i));
                 pairs.extend(self.in_subquery_pair(expression, i));
                 semi_joins.extend(self.scalar_semi_join(expression, i));
             }
             for join in filter_conditions.joins {
-                pairs.extend(self.using(join).filter(|(_, to)| to.0 == i));
+                pairs.extend(self.using(join).filter(|(_, to)| to.instance == i));
             }
         }
-        for semi_join in pairs.into_iter().filter_map(|pair| self.semi_join(pair)) {
+        for semi_join in pairs
+            .into_iter()
+            .filter_map(|(from, to)| self.semi_join(from, to))
+        {
             if !semi_joins.contains(&semi_join) {
                 semi_joins.push(semi_join);
             }
@@ -116,15 +123,15 @@ impl<'a> Analysis<'a> {
         semi_joins
     }
 
-    fn semi_join(&self, (from, to): (InstanceColumn<'a>, InstanceColumn<'a>)) -> Option<SemiJoin> {
+    fn semi_join(&self, from: InstanceColumn<'a>, to: InstanceColumn<'a>) -> Option<SemiJoin> {
         let from = self.value_source_column(from)?;
         let to = self.filter_target_column(to)?;
         let source = self.stored_column(from)?;
         let target = self.stored_column(to)?;
         let kind = JoinKeyType::of_both(source, target)?;
-        (from.0 != to.0).then(|| SemiJoin {
-            from: (from.0, source.name.clone()),
-            to: (to.0, target.name.clone()),
+        (from.instance != to.instance).then(|| SemiJoin {
+            from: (from.instance, source.name.clone()),
+            to: (to.instance, target.name.clone()),
             kind,
             is_scalar: false,
         })
@@ -132,8 +139,9 @@ impl<'a> Analysis<'a> {
 
     /// The definition of a table's column, if the statement sees its stored values. Later assignments of an
     /// UPDATE see the results of earlier ones.
-    fn stored_column(&self, (i, name): InstanceColumn<'_>) -> Option<&Column> {
-        let table = self.instances[i].table().filter(|t| !t.is_view())?;
+    fn stored_column(&self, column: InstanceColumn<'_>) -> Option<&Column> {
+        let InstanceColumn { instance, name } = column;
+        let table = self.instances[instance].table().filter(|t| !t.is_view())?;
         let column = table.definition.column(name)?;
         let is_computed = column.generated.is_some() || column.on_update.is_some();
         let is_column = |assigned: &str| assigned.is_name(name) || assigned.is_name("_rowid");
@@ -187,10 +195,10 @@ impl<'a> Analysis<'a> {
         let block = self.block_of(query)?;
         let inner = self.only_item(query)?;
         let is_of_one_table =
-            block.instances.len() == 1 && self.instances[inner.0].table().is_some();
+            block.instances.len() == 1 && self.instances[inner.instance].table().is_some();
         let semi_join = self
-            .semi_join((inner, outer))
-            .filter(|_| outer.0 == id && is_of_one_table && !block.has_rollup)?;
+            .semi_join(inner, outer)
+            .filter(|_| outer.instance == id && is_of_one_table && !block.has_rollup)?;
         Some(SemiJoin {
             is_scalar: true,
             ..semi_join
@@ -215,7 +223,8 @@ impl<'a> Analysis<'a> {
         // row.
         let is_never_null = |column| self.stored_column(column).is_some_and(|c| !c.nullable);
         let holds = !negated || is_never_null(outer) && is_never_null(inner);
-        (holds && outer.0 == id && self.is_partitioned_by(*query, inner)).then_some((outer, inner))
+        (holds && outer.instance == id && self.is_partitioned_by(*query, inner))
+            .then_some((outer, inner))
     }
 
     /// The pairs (inner, outer) of the equalities that every row of a subquery satisfies.
@@ -231,7 +240,7 @@ impl<'a> Analysis<'a> {
             .filter_map(|p| self.equal_columns(p));
         let pairs = equal.flat_map(|(a, b)| [(a, b), (b, a)]);
         pairs
-            .filter(|(from, _)| block.instances.contains(&from.0))
+            .filter(|(from, _)| block.instances.contains(&from.instance))
             .collect()
     }
 
@@ -253,8 +262,11 @@ impl<'a> Analysis<'a> {
     fn owner(&self, among: &[TableInstanceId], name: &'a str) -> Option<InstanceColumn<'a>> {
         let may_have = |i: &&usize| self.instances[**i].has_column(name) != HasColumn::No;
         let mut owners = among.iter().filter(may_have);
-        let first = *owners.next()?;
-        owners.next().is_none().then_some((first, name))
+        let instance = *owners.next()?;
+        owners
+            .next()
+            .is_none()
+            .then_some(InstanceColumn { instance, name })
     }
 
     /// The columns of `a = b`.
@@ -272,7 +284,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn instance_column(&self, column: &ColumnRef<'a>) -> Option<InstanceColumn<'a>> {
-        let i = column.instance()?;
+        let instance = column.instance()?;
         let name = &*column.name.last()?.value;
         // In a subquery, an unqualified name may refer to an item of an outer select list.
         let outer_blocks = self.blocks.iter().filter_map(|b| b.outer_block);
@@ -280,7 +292,7 @@ impl<'a> Analysis<'a> {
             .flat_map(|b| &self.blocks[b].items)
             .filter_map(|i| i.alias);
         let may_be_item = column.name.len() == 1 && aliases.any(|a| a.value.is_name(name));
-        (!may_be_item).then_some((i, name))
+        (!may_be_item).then_some(InstanceColumn { instance, name })
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::analyze::program::{Program, ProgramBody};
 use crate::analyze::unknown_call::stored_calls;
-use crate::parse::functions;
+use crate::parse::functions::{self, NameQuoting};
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
 use catalog::TableName;
 use sql::{Flavor, LexMode, Lexed, ObjectName, Token};
@@ -36,7 +36,7 @@ pub fn called(
 ) -> Option<Vec<TableName>> {
     let program = Program::new(text, tokens);
     let all = stored_calls(text, tokens, flavor);
-    let is_own = |f: &TableName| functions::find(&f.table, false, flavor).is_none();
+    let is_own = |f: &TableName| functions::find(&f.table, NameQuoting::Bare, flavor).is_none();
     all.map(|at| qualified(program.name_ending_at(at)?, database).filter(is_own))
         .collect()
 }

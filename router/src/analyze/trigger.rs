@@ -4,7 +4,7 @@ mod keywords;
 mod statements;
 
 use crate::analyze::program::{AssignedItem, Program, ProgramBody};
-use crate::parse::functions::{Effects, RowScope, find};
+use crate::parse::functions::{Effects, NameQuoting, RowScope, find};
 use catalog::definition::{Trigger, TriggerAnalysis};
 use keywords::{CLAUSE_KEYWORDS, OPERATOR_KEYWORDS, PLAIN_KEYWORDS, SESSION_KEYWORDS, TYPES};
 use sql::{Flavor, LexMode, Lexed, Op, Token, TokenKind};
@@ -54,7 +54,8 @@ fn calls_known(code: Program<'_>, at: usize, flavor: Flavor) -> bool {
     let Some(name) = code.at(at).name().filter(|_| is_call) else {
         return false;
     };
-    find(&name, token.kind != TokenKind::Word, flavor).is_some_and(|function| {
+    let quoting = NameQuoting::of(token.kind != TokenKind::Word);
+    find(&name, quoting, flavor).is_some_and(|function| {
         let harmless = Effects {
             clock: function.effects.clock,
             random: function.effects.random,

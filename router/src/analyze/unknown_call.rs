@@ -1,7 +1,7 @@
 //! Finds calls of functions that are not known to be built in. Works on tokens, so that it also covers syntax
 //! that the parser does not support.
 
-use crate::parse::functions;
+use crate::parse::functions::{self, NameQuoting};
 use crate::parse::tokens::{has_column_list, is_any_word, is_word};
 use sql::cursor::{Cursor, is_op_at};
 use sql::ident::{is_one_of, name_of};
@@ -265,8 +265,9 @@ fn find(
         let is_stored_form = needs_no_space(&name) && tokens[i + 1].start != t.end;
         let empty = is(i + 2, Op::RParen);
         let is_stored_form = is_stored_form || empty && is_one_of(&name, &WITH_ARGUMENTS);
-        let known =
-            !qualified && !is_stored_form && functions::find(&name, quoted, flavor).is_some();
+        let known = !qualified
+            && !is_stored_form
+            && functions::find(&name, NameQuoting::of(quoted), flavor).is_some();
         // Some of these keywords need features that temporary tables lack.
         let base_table_keywords = is_one_of(&name, &["AGAINST", "OF"]);
         let may_be_grammar = !quoted && !qualified && (!base_table_keywords || !also.is_empty());

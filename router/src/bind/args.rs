@@ -226,36 +226,38 @@ impl Args<'_> {
         }
     }
 
-    fn param(&self, n: u16, kind: &KeyType, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
-        match *self.params.get(usize::from(n)).ok_or(NO_PARAM)? {
+    fn param(&self, index: u16, kind: &KeyType, usage: KeyUsage) -> Result<KeyValue, Unroutable> {
+        match *self.params.get(usize::from(index)).ok_or(NO_PARAM)? {
             ParamRef::Null => Ok(KeyValue::Null),
             ParamRef::Int(v) => kind.from_int(v, usage),
             ParamRef::Double(d) => kind.from_double(d, usage),
-            ParamRef::Decimal(b) => {
-                let digits = std::str::from_utf8(b).map_err(|_| NO_NUMBER)?;
+            ParamRef::Decimal(bytes) => {
+                let digits = std::str::from_utf8(bytes).map_err(|_| NO_NUMBER)?;
                 kind.from_decimal(digits, usage)
             }
-            ParamRef::Bytes(b) => match kind {
+            ParamRef::Bytes(bytes) => match kind {
                 // The server may convert the value from the client's character set to the connection's.
                 KeyType::Bytes { .. } | KeyType::Binary { .. }
-                    if self.strings.preserves_bytes(b) =>
+                    if self.strings.preserves_bytes(bytes) =>
                 {
-                    kind.from_hex(b.to_vec(), usage)
+                    kind.from_hex(bytes.to_vec(), usage)
                 }
-                _ => self.string(b, kind, usage),
+                _ => self.string(bytes, kind, usage),
             },
-            ParamRef::Binary(b) => match kind {
-                KeyType::Bytes { .. } | KeyType::Binary { .. } => kind.from_hex(b.to_vec(), usage),
-                KeyType::Uuid if b.len() == 16 => kind.from_hex(b.to_vec(), usage),
+            ParamRef::Binary(bytes) => match kind {
+                KeyType::Bytes { .. } | KeyType::Binary { .. } => {
+                    kind.from_hex(bytes.to_vec(), usage)
+                }
+                KeyType::Uuid if bytes.len() == 16 => kind.from_hex(bytes.to_vec(), usage),
                 _ if self.strings != StringEncoding::Stored && has_wide_charset(kind) => {
                     Err(AMBIGUOUS_BYTES)
                 }
                 // The value is compared and stored as bytes in the column's character set.
                 KeyType::Text { collation, .. } => {
                     let encoding = KeyEncoding::utf8_if(collation.starts_with("utf8"));
-                    self.text(b, encoding, kind, usage)
+                    self.text(bytes, encoding, kind, usage)
                 }
-                _ => kind.from_encoded(b, KeyEncoding::Other, usage),
+                _ => kind.from_encoded(bytes, KeyEncoding::Other, usage),
             },
             ParamRef::DateTime(Some(d)) => kind.from_datetime(d),
             ParamRef::DateTime(None) => Err(Unroutable("it is not a valid date")),

@@ -218,7 +218,8 @@ fn insert<'a>(plan: &'a InsertPlan, cx: &RouteContext<'_>, out: &mut Explanation
     }
     out.put("kind", "insert");
     out.tables(std::slice::from_ref(&plan.table.name));
-    let ids = match plan.row_ids(&cx.args, false) {
+    let zero_is_value = false;
+    let ids = match plan.row_ids(&cx.args, zero_is_value) {
         Err(r) => return out.error(&r),
         Ok(ids) => ids,
     };

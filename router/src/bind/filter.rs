@@ -41,22 +41,22 @@ impl FilterText {
 
     /// Renders a predicate with the values of an execution, if it raises no warnings and means the same in
     /// every session.
-    pub(crate) fn of(r: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {
-        let out = Self::with_names(r.tokens, &r.columns, args);
+    pub(crate) fn of(predicate: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {
+        let out = Self::with_names(predicate.tokens, &predicate.columns, args);
         // The text is sent as UTF-8, regardless of the client's character set.
-        (is_usable(r, args) && args.strings.preserves_text(&out.text)).then_some(out)
+        (is_usable(predicate, args) && args.strings.preserves_text(&out.text)).then_some(out)
     }
 
     /// Renders a predicate that a shard can evaluate under the session's settings.
-    pub(crate) fn in_session(r: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {
-        let out = Self::with_names(r.tokens, &r.columns, args);
+    pub(crate) fn in_session(predicate: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {
+        let out = Self::with_names(predicate.tokens, &predicate.columns, args);
         let is_preserved = |n: &u16| match args.params.get(usize::from(*n)) {
             Some(ParamRef::Bytes(text)) => args.strings.preserves_text(text),
             Some(ParamRef::Opaque) | None => args.strings != StringEncoding::Other,
             Some(_) => true,
         };
         let is_same = args.strings.preserves_text(&out.text) && out.params.iter().all(is_preserved);
-        (r.is_row_local && is_same).then_some(out)
+        (predicate.is_row_local && is_same).then_some(out)
     }
 
     /// A verbatim excerpt of the statement.
@@ -123,8 +123,8 @@ impl FilterText {
 }
 
 /// True if every value in the predicate has the type that it is compared with.
-fn is_usable(r: &PushdownPredicate, args: &Args<'_>) -> bool {
-    let values = r.values.as_ref();
+fn is_usable(predicate: &PushdownPredicate, args: &Args<'_>) -> bool {
+    let values = predicate.values.as_ref();
     values.is_some_and(|all| all.iter().all(|(source, kind)| fits(*source, *kind, args)))
 }
 

@@ -265,12 +265,12 @@ impl InsertPlan {
     fn key_value(
         &self,
         row: usize,
-        k: usize,
+        key_part: usize,
         at: Option<usize>,
         generated: Option<u64>,
         args: &Args<'_>,
     ) -> Result<KeyValue, Refusal> {
-        let sharding = self.table.sharding().map(|s| &s.key[k]);
+        let sharding = self.table.sharding().map(|s| &s.key[key_part]);
         let Some(column) = sharding else {
             return Ok(KeyValue::Null);
         };

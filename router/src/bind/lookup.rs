@@ -214,9 +214,7 @@ impl UniqueValue {
             .collect::<Option<_>>()?;
         let entry = match key.index().filter(|_| key.has_all_entries()) {
             Some(index) => {
-                let shard = keys
-                    .entry_shard((key, index), &value, args.text_keys)
-                    .ok()?;
+                let shard = keys.entry_shard(key, index, &value, args.text_keys).ok()?;
                 Some((shard, keys.read_owner(key, index, &value)))
             }
             None => None,

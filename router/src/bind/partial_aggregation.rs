@@ -61,19 +61,21 @@ impl Aggregate {
         }
     }
 
-    /// The expression that combines the partial values, starting at column `n`. Set `may_be_empty` if the
+    /// The expression that combines the partial values, starting at column `first`. Set `may_be_empty` if the
     /// shards may send no rows.
-    fn finish(&self, n: usize, may_be_empty: bool) -> String {
-        let column = |n| quote_name(&column_name(n));
+    fn finish(&self, first: usize, may_be_empty: bool) -> String {
+        let column = |at| quote_name(&column_name(at));
         match self.function {
-            "COUNT" if may_be_empty => format!("CAST(COALESCE(SUM({}), 0) AS SIGNED)", column(n)),
-            "COUNT" => format!("CAST(SUM({}) AS SIGNED)", column(n)),
+            "COUNT" if may_be_empty => {
+                format!("CAST(COALESCE(SUM({}), 0) AS SIGNED)", column(first))
+            }
+            "COUNT" => format!("CAST(SUM({}) AS SIGNED)", column(first)),
             "AVG" => format!(
                 "(SUM({}) / NULLIF(CAST(SUM({}) AS SIGNED), 0))",
-                column(n),
-                column(n + 1)
+                column(first),
+                column(first + 1)
             ),
-            function => format!("{function}({})", column(n)),
+            function => format!("{function}({})", column(first)),
         }
     }
 }
@@ -88,7 +90,8 @@ impl PartialSelect {
     pub(super) fn route(
         &self,
         args: &Args<'_>,
-        (number, shards): (usize, Shards),
+        number: usize,
+        shards: Shards,
         splices: &mut Splices,
     ) -> PartRoute {
         let table = match number {
@@ -271,7 +274,7 @@ impl Partial {
         let mut parts = Vec::new();
         for (n, (part, keyed)) in self.parts.iter().enumerate() {
             let shards = KeyedTable::shards_of_all(keyed, args);
-            parts.push(part.route(args, (n, shards), &mut splices));
+            parts.push(part.route(args, n, shards, &mut splices));
         }
         if self.is_nested {
             splices.keep_column_names(args.text, args.tokens);

@@ -74,7 +74,9 @@ impl KeyedTable {
 
 impl InsertPlan {
     fn partitions(&self, args: &Args<'_>, out: &mut UsedPartitions) {
-        let (Some(sharding), Ok(ids)) = (self.table.sharding(), self.row_ids(args, false)) else {
+        let zero_is_value = false;
+        let ids = self.row_ids(args, zero_is_value);
+        let (Some(sharding), Ok(ids)) = (self.table.sharding(), ids) else {
             return;
         };
         for row in 0..self.row_count().min(PARTITIONS_MAX) {

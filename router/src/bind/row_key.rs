@@ -42,13 +42,14 @@ pub fn key_of<'r>(
     text_keys: &TextKeyCache,
     value: impl FnMut(usize) -> ParamRef<'r>,
 ) -> Result<SmallVec<[KeyValue; 2]>, UnroutableValue> {
-    key_in_zone(sharding, (text_keys, SessionZone::UTC), value)
+    key_in_zone(sharding, text_keys, SessionZone::UTC, value)
 }
 
 /// Like [`key_of`], for a row whose TIMESTAMP values are local times in `zone`.
 pub fn key_in_zone<'r>(
     sharding: &Sharding,
-    (text_keys, zone): (&TextKeyCache, SessionZone),
+    text_keys: &TextKeyCache,
+    zone: SessionZone,
     mut value: impl FnMut(usize) -> ParamRef<'r>,
 ) -> Result<SmallVec<[KeyValue; 2]>, UnroutableValue> {
     let mut key = SmallVec::new();
@@ -134,7 +135,8 @@ impl GlobalKeys {
     /// [`Self::locate`].
     pub fn entry_shard(
         &self,
-        (key, index): (&TrackedKey, &Table),
+        key: &TrackedKey,
+        index: &Table,
         value: &KeyTuple,
         text_keys: &TextKeyCache,
     ) -> Result<ShardId, Refusal> {

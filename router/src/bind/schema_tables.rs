@@ -105,7 +105,8 @@ pub(crate) fn edits(
 
 /// Rewrites a query to read the corrected tables.
 pub fn rewrite(
-    (database, flavor): (Option<&str>, Flavor),
+    database: Option<&str>,
+    flavor: Flavor,
     text: &[u8],
     tokens: &[Token],
     edits: &[SchemaTableEdit],

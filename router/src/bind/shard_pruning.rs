@@ -53,9 +53,9 @@ impl KeyedTable {
         }
         out.truncate(before);
         // In BETWEEN, the type of one bound affects how the other is compared, so both must be known.
-        if let Some(bounds) = self.bounds
+        if let Some((low, high)) = self.bounds
             && let Some(kind) = sharding.group.compiled().key_type(0)
-            && let Some((low, high)) = args.key_bounds(bounds, kind)
+            && let Some((low, high)) = args.key_bounds(low, high, kind)
             && low
                 .iter()
                 .chain(&high)

@@ -134,7 +134,7 @@ impl Upsert {
                 .key
                 .iter()
                 .zip(row)
-                .map(|(k, v)| equal(k, *v, args));
+                .map(|(column, (source, tokens))| equal(column, *source, *tokens, args));
             let (key, conditions): (Vec<_>, Vec<_>) = each.collect::<Option<_>>()?;
             Some((
                 sharding.shard(&key).ok()?,
@@ -156,7 +156,8 @@ impl Upsert {
 /// The key that `column` stores for a value, and the condition that matches rows with that key.
 fn equal(
     column: &KeyColumn,
-    (source, tokens): (ValueSource, TokenRange),
+    source: ValueSource,
+    tokens: TokenRange,
     args: &Args<'_>,
 ) -> Option<(KeyValue, FilterText)> {
     let [stored, compared] =

@@ -200,12 +200,7 @@ impl KeyListRoute {
     }
 
     /// Adds the splice that replaces the condition. `has_null` means that the subquery also returned NULL.
-    pub fn replace(
-        &self,
-        args: &Args<'_>,
-        (keys, has_null): (&KeySet, bool),
-        splices: &mut Splices,
-    ) {
+    pub fn replace(&self, args: &Args<'_>, keys: &KeySet, has_null: bool, splices: &mut Splices) {
         let column = FilterText::part(self.column, args).text;
         let with_list = |list: String, tail: &str| {
             [

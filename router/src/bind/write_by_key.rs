@@ -140,7 +140,8 @@ impl Node for WriteByKeyRoute {
             "sql",
             String::from_utf8_lossy(&self.statement_where("?").text),
         );
-        out.global_keys(&self.target.keys, false);
+        let with_ids = false;
+        out.global_keys(&self.target.keys, with_ids);
     }
 
     fn children(&self) -> Vec<Child<'_>> {

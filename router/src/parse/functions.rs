@@ -119,18 +119,33 @@ static TABLE: LazyLock<HashMap<&'static str, Entry>> =
 /// The maximum length of a built-in function's name.
 const NAME_MAX: usize = 40;
 
+/// How a function's name is written. A quoted keyword names a stored function.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NameQuoting {
+    /// A plain word.
+    Bare,
+    /// In identifier quotes.
+    Quoted,
+}
+
+impl NameQuoting {
+    pub(crate) fn of(is_quoted: bool) -> Self {
+        if is_quoted { Self::Quoted } else { Self::Bare }
+    }
+}
+
 /// The built-in function that `name` calls on a server of this flavor; `None` if it is not known to be one.
-pub fn find(name: &str, quoted: bool, flavor: Flavor) -> Option<BuiltIn> {
+pub fn find(name: &str, quoting: NameQuoting, flavor: Flavor) -> Option<BuiltIn> {
     let entry = entry(name.as_bytes())?;
     let f = entry[usize::from(!flavor.mariadb)]?;
-    (f.since <= flavor.version && !(quoted && f.keyword)).then_some(f)
+    (f.since <= flavor.version && (quoting == NameQuoting::Bare || !f.keyword)).then_some(f)
 }
 
 /// The union of the effects of `name` on all server flavors; empty for an unknown name.
-pub fn effects(name: &[u8], quoted: bool) -> Effects {
+pub fn effects(name: &[u8], quoting: NameQuoting) -> Effects {
     let known = entry(name).into_iter().flatten().flatten();
     known
-        .filter(|f| !(quoted && f.keyword))
+        .filter(|f| quoting == NameQuoting::Bare || !f.keyword)
         .fold(Effects::default(), |all, f| all.or(f.effects))
 }
 
@@ -218,6 +233,7 @@ fn parse_header(
 
 #[cfg(test)]
 mod tests {
+    use super::NameQuoting::{Bare, Quoted};
     use super::*;
 
     const MARIADB: Flavor = Flavor {
@@ -249,33 +265,33 @@ mod tests {
     #[test]
     fn names_by_server_and_quotes() {
         let kind = |n: &str, q, f| find(n, q, f).map(|f| f.kind);
-        assert_eq!(kind("count", false, MARIADB), Some(RowScope::Aggregate));
-        assert_eq!(kind("count", true, MARIADB), None);
-        assert_eq!(kind("sLeep", true, MYSQL), Some(RowScope::Row));
-        assert_eq!(kind("median", false, MARIADB), Some(RowScope::Window));
-        assert_eq!(kind("median", false, MYSQL), None);
-        assert_eq!(kind("uuid_v7", false, MARIADB), None);
+        assert_eq!(kind("count", Bare, MARIADB), Some(RowScope::Aggregate));
+        assert_eq!(kind("count", Quoted, MARIADB), None);
+        assert_eq!(kind("sLeep", Quoted, MYSQL), Some(RowScope::Row));
+        assert_eq!(kind("median", Bare, MARIADB), Some(RowScope::Window));
+        assert_eq!(kind("median", Bare, MYSQL), None);
+        assert_eq!(kind("uuid_v7", Bare, MARIADB), None);
         let new = Flavor {
             version: 110_802,
             ..MARIADB
         };
-        assert_eq!(kind("uuid_v7", false, new), Some(RowScope::Row));
+        assert_eq!(kind("uuid_v7", Bare, new), Some(RowScope::Row));
         let old = Flavor {
             version: 80_400,
             ..MYSQL
         };
-        assert_eq!(kind("etag", false, old), None);
-        assert_eq!(kind("etag", false, MYSQL), Some(RowScope::Row));
-        assert_eq!(kind("my_function", false, MARIADB), None);
-        assert_eq!(kind(&"long".repeat(30), false, MARIADB), None);
+        assert_eq!(kind("etag", Bare, old), None);
+        assert_eq!(kind("etag", Bare, MYSQL), Some(RowScope::Row));
+        assert_eq!(kind("my_function", Bare, MARIADB), None);
+        assert_eq!(kind(&"long".repeat(30), Bare, MARIADB), None);
     }
 
     #[test]
     fn effects_on_any_server() {
-        assert!(effects(b"get_lock", true).lock && effects(b"Load_File", false).file);
-        assert!(effects(b"row_count", true).session && !effects(b"user", true).session);
-        assert!(effects(b"nextval", false).differs_between_shards());
-        assert!(effects(b"NOW", false).clock && !effects(b"NOW", false).differs_between_shards());
-        assert_eq!(effects(b"abs", false), Effects::default());
+        assert!(effects(b"get_lock", Quoted).lock && effects(b"Load_File", Bare).file);
+        assert!(effects(b"row_count", Quoted).session && !effects(b"user", Quoted).session);
+        assert!(effects(b"nextval", Bare).differs_between_shards());
+        assert!(effects(b"NOW", Bare).clock && !effects(b"NOW", Bare).differs_between_shards());
+        assert_eq!(effects(b"abs", Bare), Effects::default());
     }
 }

@@ -1,6 +1,6 @@
 //! Statement flags: what a statement requires of its session and connection, derived from its tokens.
 
-use crate::parse::functions;
+use crate::parse::functions::{self, NameQuoting};
 use crate::parse::tokens::{has_column_list, is_word};
 use sql::cursor::is_op_at;
 use sql::hint::set_vars;
@@ -145,12 +145,12 @@ impl StatementFlags {
             match t.kind {
                 TokenKind::Word | TokenKind::QuotedName if is_other_name(text, tokens, i) => {}
                 TokenKind::Word if next == Some(TokenKind::Op(Op::LParen)) => {
-                    out.function(&text[t.range()], &tokens[i + 2..], false);
+                    out.function(&text[t.range()], &tokens[i + 2..], NameQuoting::Bare);
                 }
                 TokenKind::Word => out.word(&text[t.range()], text, &tokens[i + 1..]),
                 TokenKind::QuotedName if next == Some(TokenKind::Op(Op::LParen)) => {
                     if let Some(name) = name_of(text, *t) {
-                        out.function(name.as_bytes(), &tokens[i + 2..], true);
+                        out.function(name.as_bytes(), &tokens[i + 2..], NameQuoting::Quoted);
                     }
                 }
                 TokenKind::UserVar => {
@@ -178,14 +178,14 @@ impl StatementFlags {
     }
 
     /// Records a call of `name`; `arguments` are the tokens after the opening parenthesis.
-    fn function(&mut self, name: &[u8], arguments: &[Token], quoted: bool) {
-        let effects = functions::effects(name, quoted);
+    fn function(&mut self, name: &[u8], arguments: &[Token], quoting: NameQuoting) {
+        let effects = functions::effects(name, quoting);
         let empty = arguments.first().map(|t| t.kind) == Some(TokenKind::Op(Op::RParen));
         self.last_insert_id |= effects.insert_id;
         self.sets_last_insert_id |= effects.insert_id && !empty;
         self.reads_last_insert_id |= effects.insert_id && empty;
         self.session_values |= effects.session;
-        self.quoted_session_value |= effects.session && quoted;
+        self.quoted_session_value |= effects.session && quoting == NameQuoting::Quoted;
         self.named_locks |= effects.lock;
         self.may_block |= effects.waits;
         self.reads_file |= effects.file;

@@ -163,8 +163,16 @@ impl AccountPlanner<'_> {
             AccountStatement::Drop {
                 users,
                 if_exists,
-                are_roles,
-            } => self.drop(users, *if_exists, *are_roles),
+                are_roles: true,
+            } => self.drop_roles(users, *if_exists),
+            AccountStatement::Drop {
+                users, if_exists, ..
+            } => {
+                self.begin("DROP USER", &[])?;
+                users
+                    .iter()
+                    .try_for_each(|user| self.drop_account(&self.name(user), *if_exists))
+            }
             AccountStatement::Rename(pairs) => {
                 self.begin("RENAME USER", &[])?;
                 let rename = |(from, to): &(_, _)| {
@@ -179,7 +187,13 @@ impl AccountPlanner<'_> {
                 roles,
                 users,
                 with_admin,
-            } => self.roles(roles, users, *revoke, *with_admin),
+            } => self.roles(roles, users, |role| {
+                if *revoke {
+                    AccountAction::RevokeRole(role)
+                } else {
+                    AccountAction::GrantRole(role, *with_admin)
+                }
+            }),
             AccountStatement::SetRole(_) => Ok(()),
             AccountStatement::Unsupported(what) => Err(AdminError::AccountOption {
                 what: what.to_string(),
@@ -234,7 +248,8 @@ impl AccountPlanner<'_> {
                 self.create_user(&account, secret.is_some())?;
             }
             if let Some(RoleChoice::Listed(roles)) = &list.default_roles {
-                self.roles(roles, std::slice::from_ref(user), false, false)?;
+                let grant = |role| AccountAction::GrantRole(role, false);
+                self.roles(roles, std::slice::from_ref(user), grant)?;
             }
             self.configure(&account, secret.as_ref(), list)?;
         }
@@ -309,31 +324,22 @@ impl AccountPlanner<'_> {
         self.apply(account, AccountAction::SetDefaultRoles(roles))
     }
 
-    fn drop(
-        &mut self,
-        users: &[NamedUser],
-        if_exists: bool,
-        are_roles: bool,
-    ) -> Result<(), ClientError> {
-        if are_roles {
-            self.begin("DROP ROLE", &[Privilege::DropRole])?;
-        } else {
-            self.begin("DROP USER", &[])?;
-        }
-        for user in users {
-            let account = self.name(user);
-            if are_roles
-                && self
-                    .plan
-                    .catalog
-                    .user(&account)
-                    .is_some_and(|user| !user.is_role)
-            {
+    fn drop_roles(&mut self, roles: &[NamedUser], if_exists: bool) -> Result<(), ClientError> {
+        self.begin("DROP ROLE", &[Privilege::DropRole])?;
+        for role in roles {
+            let account = self.name(role);
+            let existing = self.plan.catalog.user(&account);
+            if existing.is_some_and(|user| !user.is_role) {
                 return Err(self.failed(&account, "it is not a role"));
             }
-            if self.check_exists(&account, if_exists)? {
-                self.apply(&account, AccountAction::Drop)?;
-            }
+            self.drop_account(&account, if_exists)?;
+        }
+        Ok(())
+    }
+
+    fn drop_account(&mut self, account: &UserName, if_exists: bool) -> Result<(), ClientError> {
+        if self.check_exists(account, if_exists)? {
+            self.apply(account, AccountAction::Drop)?;
         }
         Ok(())
     }

@@ -113,8 +113,8 @@ async fn alter(
         }
     }
     let mut done = Ok(ServerAlgorithm::Blocking);
-    for (algorithm, options) in attempts {
-        let sql = clauses.rewrite(text, &copy.quoted(), options);
+    for (algorithm, (keyword, lock)) in attempts {
+        let sql = clauses.rewrite(text, &copy.quoted(), keyword, lock);
         done = conn
             .run(&String::from_utf8_lossy(&sql))
             .await

@@ -6,7 +6,7 @@ use crate::trigger::check_colocated;
 use catalog::definition::{Action, ForeignKey, TableDefinition, Trigger};
 use catalog::{Catalog, Placement, Sharding, TableName};
 use errors::RuleObstacle;
-use router::parse::functions::effects;
+use router::parse::functions::{NameQuoting, effects};
 use sql::ident::name_of;
 use sql::{Flavor, LexMode, Lexed, Op, TokenKind};
 
@@ -58,7 +58,7 @@ fn nondeterministic_call(expression: &str) -> Option<String> {
     let mut words = (lexed.tokens.iter().enumerate()).filter(|(i, _)| is_call(*i));
     words.find_map(|(_, t)| {
         let name = name_of(text, *t)?;
-        let differs = effects(name.as_bytes(), false).differs_between_shards();
+        let differs = effects(name.as_bytes(), NameQuoting::Bare).differs_between_shards();
         differs.then(|| name.to_ascii_uppercase())
     })
 }

@@ -220,7 +220,13 @@ pub(crate) fn split_statement(
     let parts = CreateSelect {
         name,
         query: run.lexed.tokens[at].start as usize,
-        verb: InsertVerb::of(before(b"REPLACE"), before(b"IGNORE")),
+        verb: if before(b"REPLACE") {
+            InsertVerb::Replace
+        } else if before(b"IGNORE") {
+            InsertVerb::Ignore
+        } else {
+            InsertVerb::Insert
+        },
     };
     Some((parts, at))
 }

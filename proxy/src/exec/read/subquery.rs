@@ -36,7 +36,7 @@ impl Execute for SubqueriesRoute {
                 return Err(TOO_MANY_ROWS);
             }
             let set = key_set(&session.client, subquery.kind, keys.values)?;
-            subquery.replace(&args, (&set, keys.nulls > 0), &mut splices);
+            subquery.replace(&args, &set, keys.nulls > 0, &mut splices);
         }
         let text = splices.apply(run.text);
         let profiled = session.client.statement.profile.enter("statement", &text);

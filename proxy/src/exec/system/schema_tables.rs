@@ -39,7 +39,8 @@ pub(crate) async fn run(
     );
     let lexed = session.lex(&text)?;
     let text = rewrite(
-        (session.client.database.name(), flavor),
+        session.client.database.name(),
+        flavor,
         &text,
         &lexed.tokens,
         &edits,

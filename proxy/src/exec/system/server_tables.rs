@@ -95,14 +95,16 @@ async fn columns_of(
         lease.conn()?.column_definitions(&table.quoted()).await
     };
     let rows = session.cancellable(querying).await??;
-    let query = (run.text, &run.lexed.tokens[..]);
     let flavor = session.worker.flavor.get();
     let column = |row: &Vec<String>| {
         let kind = match row.get(1)? {
             t if t.contains("int") || t.starts_with("decimal") => ColumnKind::Number,
             _ => ColumnKind::Text,
         };
-        Some((column_name(row.first()?, query, flavor), kind))
+        Some((
+            column_name(row.first()?, run.text, &run.lexed.tokens, flavor),
+            kind,
+        ))
     };
     Ok(rows.iter().filter_map(column).collect())
 }

@@ -17,6 +17,13 @@ type Items = Vec<(Option<String>, Expr)>;
 /// The translated columns of a block, each with its name.
 type Columns = Vec<(Option<String>, Typed)>;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Nesting {
+    Outermost,
+    /// The order of its rows matters only to a LIMIT.
+    Nested,
+}
+
 impl Translator<'_> {
     /// Makes the translation depend on the text of these tokens.
     pub(super) fn pin(&mut self, range: Range<usize>) -> Result<(), Obstacle> {
@@ -34,7 +41,7 @@ impl Translator<'_> {
     pub(super) fn result(&mut self, block: &Select) -> Result<(String, Vec<Output>), Obstacle> {
         // The names and lengths of the result columns come from the text.
         self.pin(block.item_tokens.clone())?;
-        let (columns, rest) = self.clauses(block, true)?;
+        let (columns, rest) = self.clauses(block, Nesting::Outermost)?;
         let outputs = columns.iter().map(|(_, column)| column.output());
         let (list, outputs): (Vec<_>, _) = outputs.collect::<Result<_, _>>()?;
         let sql = format!("SELECT {}{rest}", list.join(", "));
@@ -54,7 +61,7 @@ impl Translator<'_> {
 
     /// Translates a nested block. Its columns are named `c0`, `c1` and so on.
     pub(super) fn block(&mut self, block: &Select) -> Result<(String, Columns), Obstacle> {
-        let (columns, rest) = self.clauses(block, block.limit.is_some())?;
+        let (columns, rest) = self.clauses(block, Nesting::Nested)?;
         let list = columns
             .iter()
             .enumerate()
@@ -73,12 +80,12 @@ impl Translator<'_> {
     }
 
     /// Returns the columns of a block, and its text from FROM on.
-    fn clauses(&mut self, block: &Select, is_ordered: bool) -> Result<(Columns, String), Obstacle> {
+    fn clauses(&mut self, block: &Select, nesting: Nesting) -> Result<(Columns, String), Obstacle> {
         if block.is_operand || block.counts_rows {
             return Err("UNION, EXCEPT, INTERSECT, INTO or SQL_CALC_FOUND_ROWS".into());
         }
         self.scopes.push(Scope::default());
-        let translated = self.clauses_in_scope(block, is_ordered);
+        let translated = self.clauses_in_scope(block, nesting);
         self.scopes.pop();
         translated
     }
@@ -86,7 +93,7 @@ impl Translator<'_> {
     fn clauses_in_scope(
         &mut self,
         block: &Select,
-        is_ordered: bool,
+        nesting: Nesting,
     ) -> Result<(Columns, String), Obstacle> {
         let mut sql = self.sources_and_filter(block)?;
         let items = self.items(block)?;
@@ -113,7 +120,7 @@ impl Translator<'_> {
             (None, Some(keys)) if keys.is_empty() => sql += " HAVING true",
             (None, _) => {}
         }
-        if is_ordered {
+        if nesting == Nesting::Outermost || block.limit.is_some() {
             sql += &self.order_by(block, &items, keys.as_deref())?;
         }
         sql += &self.limit(block.limit, block.offset)?;
@@ -351,7 +358,7 @@ impl Translator<'_> {
                 self.scope()
                     .row_order()
                     .into_iter()
-                    .map(|key| key + direction(is_descending, false)),
+                    .map(|key| key + direction(is_descending)),
             ),
         }
         Ok(if keys.is_empty() {

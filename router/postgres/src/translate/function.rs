@@ -4,6 +4,7 @@ use super::scope::{PgBinding, Translator};
 use super::types::{INTEGER_DIGITS, Type, Typed};
 use crate::Obstacle;
 use crate::argument::Argument;
+use crate::conversion::ClockZone;
 use crate::syntax::Expr;
 
 /// The aggregate functions that are translated.
@@ -51,19 +52,9 @@ impl Translator<'_> {
                 }
                 _ => Err(unsupported(name)),
             },
-            ("NOW" | "CURRENT_TIMESTAMP", _) => {
-                let fraction = self.precision(arguments)?;
-                self.execution
-                    .settings
-                    .utc_offset_s
-                    .ok_or("NOW() in a named time zone")?;
-                Ok(Typed::new(
-                    self.bind(PgBinding::Now(fraction, false))?,
-                    Type::DateTime { fraction },
-                ))
-            }
+            ("NOW" | "CURRENT_TIMESTAMP", _) => self.session_now(arguments),
             ("CURDATE", []) => {
-                let now = self.call("NOW", false, &[])?;
+                let now = self.session_now(&[])?;
                 Ok(Typed::new(format!("({}::date)", now.sql), Type::Date))
             }
             ("DATE_ADD", [date, interval]) => self.date_add(date, "+", interval),
@@ -73,6 +64,16 @@ impl Translator<'_> {
             }
             _ => Err(unsupported(name)),
         }
+    }
+
+    fn session_now(&mut self, arguments: &[Expr]) -> Result<Typed, Obstacle> {
+        let fraction = self.precision(arguments)?;
+        self.execution
+            .settings
+            .utc_offset_s
+            .ok_or("NOW() in a named time zone")?;
+        let sql = self.bind(PgBinding::Now(fraction, ClockZone::Session))?;
+        Ok(Typed::new(sql, Type::DateTime { fraction }))
     }
 
     /// Translates `date + INTERVAL ...` or `date - INTERVAL ...`.

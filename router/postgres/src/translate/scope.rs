@@ -2,7 +2,7 @@
 
 use super::types::Typed;
 use crate::argument::{Argument, Constant, Invocation};
-use crate::conversion::{PgConversion, now};
+use crate::conversion::{ClockZone, PgConversion, now};
 use crate::names::array;
 use crate::syntax::Expr;
 use crate::{Obstacle, PgTable};
@@ -21,8 +21,8 @@ pub enum PgBinding {
     Value(Constant, PgConversion),
     /// An array of them.
     List(Vec<Constant>, PgConversion),
-    /// NOW() with this precision; with true in UTC.
-    Now(u32, bool),
+    /// NOW() with this precision.
+    Now(u32, ClockZone),
 }
 
 /// A statement for PostgreSQL.
@@ -59,7 +59,7 @@ impl PgBinding {
                     .collect();
                 Some(Some(array(all?)))
             }
-            PgBinding::Now(fraction, is_utc) => now(execution, *fraction, *is_utc).map(Some),
+            PgBinding::Now(fraction, zone) => now(execution, *fraction, *zone).map(Some),
         }
     }
 }
@@ -127,20 +127,22 @@ pub(crate) struct Translator<'a> {
 }
 
 impl<'a> Translator<'a> {
-    pub(crate) fn new(
-        execution: &'a Invocation<'a>,
-        tables: &'a [Rc<PgTable>],
-        checks_values: bool,
-    ) -> Self {
+    pub(crate) fn new(execution: &'a Invocation<'a>, tables: &'a [Rc<PgTable>]) -> Self {
         Self {
             execution,
             tables,
-            checks_values,
+            checks_values: false,
             bindings: Vec::new(),
             scopes: Vec::new(),
             pinned: Vec::new(),
             aliases: 0,
         }
+    }
+
+    /// Makes the translation one for this execution only, which checks each value when it is bound.
+    pub(crate) fn for_one_execution(mut self) -> Self {
+        self.checks_values = true;
+        self
     }
 
     pub(crate) fn query(&self, sql: String) -> PgQuery {

@@ -195,7 +195,13 @@ impl Typed {
                 self.sql
             )
         };
-        Ok(key + direction(is_descending, self.is_nullable))
+        // Only nullable columns are indexed with NULLS FIRST.
+        let nulls = match (self.is_nullable, is_descending) {
+            (false, _) => "",
+            (true, false) => " NULLS FIRST",
+            (true, true) => " NULLS LAST",
+        };
+        Ok(key + direction(is_descending) + nulls)
     }
 
     /// Returns the expression that converts the value to stored text, and how to present that to a client.
@@ -224,12 +230,7 @@ impl Typed {
     }
 }
 
-/// Returns the direction of a sort key. Only nullable columns are indexed with NULLS FIRST.
-pub(super) fn direction(is_descending: bool, is_nullable: bool) -> &'static str {
-    match (is_descending, is_nullable) {
-        (false, false) => "",
-        (false, true) => " NULLS FIRST",
-        (true, false) => " DESC",
-        (true, true) => " DESC NULLS LAST",
-    }
+/// Returns the direction of a sort key.
+pub(super) fn direction(is_descending: bool) -> &'static str {
+    if is_descending { " DESC" } else { "" }
 }

@@ -3,7 +3,7 @@
 use super::scope::{PgBinding, Scope, Translator};
 use super::types::{Type, Typed};
 use crate::column::{Kind, PgColumn};
-use crate::conversion::PgConversion;
+use crate::conversion::{ClockZone, PgConversion};
 use crate::names::quote_table;
 use crate::syntax::{Expr, Select, Source, TableFactor};
 use crate::{Obstacle, PgTable};
@@ -200,8 +200,11 @@ impl Translator<'_> {
             Kind::DateTime { fraction } | Kind::Timestamp { fraction }
                 if precision.is_none_or(|p| p <= fraction) =>
             {
-                let is_utc = matches!(column.kind, Kind::Timestamp { .. });
-                self.bind(PgBinding::Now(precision.unwrap_or(fraction), is_utc))
+                let zone = match column.kind {
+                    Kind::Timestamp { .. } => ClockZone::Utc,
+                    _ => ClockZone::Session,
+                };
+                self.bind(PgBinding::Now(precision.unwrap_or(fraction), zone))
             }
             _ => Err(Obstacle(format!(
                 "the current time in column {}",

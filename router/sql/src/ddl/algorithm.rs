@@ -137,7 +137,7 @@ impl AlterClauses {
     }
 
     /// Returns the statement `text` for another table, given by its quoted name, and with these options.
-    pub fn rewrite(&self, text: &[u8], table: &str, (algorithm, lock): (&str, &str)) -> Vec<u8> {
+    pub fn rewrite(&self, text: &[u8], table: &str, algorithm: &str, lock: &str) -> Vec<u8> {
         let mut splices = Splices::default();
         if let Some(online) = &self.online {
             splices.replace(online.clone(), "");
@@ -175,7 +175,7 @@ mod tests {
         let mode = LexMode::default();
         let lexed = Lexed::new(text, mode, Flavor::default()).unwrap();
         let clauses = AlterClauses::of(Cursor::new(text, &lexed.tokens, mode)).unwrap();
-        let sql = String::from_utf8(clauses.rewrite(text, "p", ("COPY", "SHARED"))).unwrap();
+        let sql = String::from_utf8(clauses.rewrite(text, "p", "COPY", "SHARED")).unwrap();
         (clauses, Vec::from_iter(sql.split_whitespace()).join(" "))
     }
 

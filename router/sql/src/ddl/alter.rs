@@ -107,7 +107,8 @@ pub(super) fn parse(mut cursor: Cursor<'_>) -> Option<Ddl> {
     }
     while !cursor.at_end() {
         if cursor.eat("VIEW") {
-            return super::create_view(cursor, true);
+            let replace = true;
+            return super::create_view(cursor, replace);
         }
         if cursor.eat_any(&["PROCEDURE", "FUNCTION", "EVENT", "SEQUENCE", "SERVER"]) {
             cursor.eat_all(&["IF", "EXISTS"]);

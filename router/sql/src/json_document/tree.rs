@@ -85,15 +85,15 @@ impl<'t> Tree<'t> {
         self.0[n].text
     }
 
-    pub(super) fn path_of(&self, mut n: usize) -> String {
+    pub(super) fn path_of(&self, mut node: usize) -> String {
         let mut legs = Vec::new();
         loop {
-            legs.push(match self.0[n].leg {
+            legs.push(match self.0[node].leg {
                 Leg::Root => break,
                 Leg::Member(key) => format!(".{key}"),
                 Leg::Element(at) => format!("[{at}]"),
             });
-            n = self.0[n].parent;
+            node = self.0[node].parent;
         }
         legs.push("$".to_string());
         legs.into_iter().rev().collect()

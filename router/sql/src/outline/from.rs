@@ -12,6 +12,13 @@ pub struct FromParts {
     pub conditions: Vec<TokenRange>,
 }
 
+#[derive(Clone, Copy)]
+enum JoinPart {
+    Table,
+    Condition,
+    UsingList,
+}
+
 /// Keywords that may precede JOIN.
 const PREFIXES: [&str; 7] = [
     "INNER", "CROSS", "LEFT", "RIGHT", "OUTER", "NATURAL", "FULL",
@@ -21,10 +28,8 @@ impl Outline<'_> {
     /// Splits one item of a FROM list into its tables and conditions.
     pub fn join_parts(&self, item: TokenRange) -> FromParts {
         let mut out = FromParts::default();
-        // The current part: a table, a condition, or a USING column list.
         let mut start = item.start;
-        let mut in_table = true;
-        let mut in_condition = false;
+        let mut part = JoinPart::Table;
         for at in self.top_level(item) {
             let is_join = self.is_word(at, &["JOIN", "STRAIGHT_JOIN"]);
             let is_on = self.is_word(at, &["ON"]);
@@ -35,22 +40,27 @@ impl Outline<'_> {
             while is_join && end > start && self.is_word(end - 1, &PREFIXES) {
                 end -= 1;
             }
-            out.put(TokenRange::new(start, end), in_table, in_condition);
+            out.put(TokenRange::new(start, end), part);
             start = at + 1;
-            in_table = is_join;
-            in_condition = is_on;
+            part = if is_join {
+                JoinPart::Table
+            } else if is_on {
+                JoinPart::Condition
+            } else {
+                JoinPart::UsingList
+            };
         }
-        out.put(TokenRange::new(start, item.end), in_table, in_condition);
+        out.put(TokenRange::new(start, item.end), part);
         out
     }
 }
 
 impl FromParts {
-    fn put(&mut self, range: TokenRange, in_table: bool, in_condition: bool) {
-        if in_table {
-            self.tables.push(range);
-        } else if in_condition {
-            self.conditions.push(range);
+    fn put(&mut self, range: TokenRange, part: JoinPart) {
+        match part {
+            JoinPart::Table => self.tables.push(range),
+            JoinPart::Condition => self.conditions.push(range),
+            JoinPart::UsingList => {}
         }
     }
 }

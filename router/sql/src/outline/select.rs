@@ -68,6 +68,41 @@ enum Keyword {
     Operator,
 }
 
+/// The kind of statement, which decides the words that start a clause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClauseGrammar {
+    /// A query.
+    Query,
+    /// UPDATE or DELETE, which also have SET, USING and RETURNING.
+    Dml,
+}
+
+/// A clause whose end has not been found yet.
+#[derive(Clone, Copy)]
+struct OpenClause {
+    /// `None` before the first keyword.
+    keyword: Option<Keyword>,
+    start: u32,
+    content: u32,
+}
+
+impl OpenClause {
+    fn new(keyword: Option<Keyword>, start: u32, content: u32) -> Self {
+        Self {
+            keyword,
+            start,
+            content,
+        }
+    }
+
+    fn close(self, end: u32) -> Clause {
+        Clause {
+            whole: TokenRange::new(self.start, end),
+            content: TokenRange::new(self.content, end),
+        }
+    }
+}
+
 /// Modifiers between SELECT and the select list. Modifiers of UPDATE and DELETE count as part of the list.
 pub const SELECT_MODIFIERS: [&str; 12] = [
     "ALL",
@@ -93,24 +128,28 @@ impl Outline<'_> {
         while start < end && self.is_modifier(start) {
             start += 1;
         }
-        let is_select = self.is_word(verb, &["SELECT"]);
-        let mut open = (verb, start, None);
+        let grammar = if self.is_word(verb, &["SELECT"]) {
+            ClauseGrammar::Query
+        } else {
+            ClauseGrammar::Dml
+        };
+        let mut open = OpenClause::new(None, verb, start);
         let mut indexes = self.top_level(TokenRange::new(start, end)).peekable();
         let mut finish = end;
         while let Some(at) = indexes.next() {
-            let Some((keyword, width)) = self.keyword(at, is_select) else {
+            let Some((keyword, width)) = self.keyword(at, grammar) else {
                 continue;
             };
             use Keyword::*;
             let is_tail = matches!(keyword, Order | Limit | Returning | Rest | Operator);
             // INTO may come before FROM or after all other clauses.
-            let last_into = keyword == Into && open.2.is_some() && open.2 != Some(Into);
+            let last_into = keyword == Into && open.keyword.is_some() && open.keyword != Some(Into);
             if is_tail || last_into {
                 finish = at;
                 break;
             }
             out.put(open, at);
-            open = (at, at + width, Some(keyword));
+            open = OpenClause::new(Some(keyword), at, at + width);
             for _ in 1..width {
                 indexes.next();
             }
@@ -129,44 +168,28 @@ impl Outline<'_> {
         out
     }
 
-    /// Locates the clauses in `range`, which follows a query body or, if `is_dml`, an UPDATE or DELETE.
-    pub fn tail(&self, range: TokenRange, is_dml: bool) -> TailClauses {
+    /// Locates the clauses in `range`, which follows a query body, an UPDATE or a DELETE.
+    pub fn tail(&self, range: TokenRange, grammar: ClauseGrammar) -> TailClauses {
         let mut out = TailClauses::default();
-        let mut open: Option<(u32, u32, Keyword)> = None;
-        let put = |out: &mut TailClauses, open: Option<(u32, u32, Keyword)>, end: u32| {
-            let Some((at, content, keyword)) = open else {
-                return;
-            };
-            let clause = Clause {
-                whole: TokenRange::new(at, end),
-                content: TokenRange::new(content, end),
-            };
-            match keyword {
-                Keyword::Order => out.order_by = Some(clause),
-                Keyword::Limit => out.limit = Some(clause),
-                Keyword::Returning => out.returning = Some(clause),
-                _ => {}
-            }
-        };
+        let mut open = OpenClause::new(None, range.start, range.start);
         for at in self.top_level(range) {
-            let keyword = self.keyword(at, !is_dml);
+            let keyword = self.keyword(at, grammar);
             // OFFSET 5 ROWS FETCH NEXT 3 ROWS ONLY is one limit.
             let continues = matches!(
-                (open, keyword),
-                (Some((.., Keyword::Limit)), Some((Keyword::Limit, _)))
+                (open.keyword, keyword),
+                (Some(Keyword::Limit), Some((Keyword::Limit, _)))
             );
             let Some((keyword, width)) = keyword.filter(|_| !continues) else {
                 continue;
             };
+            out.put(open, at);
             if keyword == Keyword::Operator {
-                put(&mut out, open, at);
                 out.end = at;
                 return out;
             }
-            put(&mut out, open, at);
-            open = Some((at, at + width, keyword));
+            open = OpenClause::new(Some(keyword), at, at + width);
         }
-        put(&mut out, open, range.end);
+        out.put(open, range.end);
         out.end = range.end;
         out
     }
@@ -188,7 +211,7 @@ impl Outline<'_> {
         }
         let mut rest = self.top_level(TokenRange::new(verb + 1, end));
         Some(
-            rest.find(|at| self.keyword(*at, true).is_some())
+            rest.find(|at| self.keyword(*at, ClauseGrammar::Query).is_some())
                 .unwrap_or(end),
         )
     }
@@ -211,11 +234,12 @@ impl Outline<'_> {
     }
 
     /// Returns the clause keyword at the top-level index `at`, and its length in tokens.
-    fn keyword(&self, at: u32, is_select: bool) -> Option<(Keyword, u32)> {
+    fn keyword(&self, at: u32, grammar: ClauseGrammar) -> Option<(Keyword, u32)> {
         if self.token(at)?.kind != TokenKind::Word {
             return None;
         }
         let is = |words: &[&str]| self.is_word(at, words);
+        let is_dml = grammar == ClauseGrammar::Dml;
         let then = |words: &[&str]| self.is_word(at + 1, words);
         // USE INDEX FOR ORDER BY (i) is an index hint, not a clause.
         let hint = at > 0 && self.is_word(at - 1, &["FOR"]);
@@ -234,9 +258,9 @@ impl Outline<'_> {
             () if is(&["LOCK"]) && then(&["IN"]) => (Keyword::Rest, 1),
             () if is(&["PROCEDURE"]) => (Keyword::Rest, 1),
             () if is(&["WINDOW"]) && self.defines_window(at + 1) => (Keyword::Window, 1),
-            () if is(&["RETURNING"]) && !is_select => (Keyword::Returning, 1),
-            () if is(&["SET"]) && !is_select => (Keyword::Set, 1),
-            () if is(&["USING"]) && !is_select && !self.is_op(at + 1, Op::LParen) => {
+            () if is(&["RETURNING"]) && is_dml => (Keyword::Returning, 1),
+            () if is(&["SET"]) && is_dml => (Keyword::Set, 1),
+            () if is(&["USING"]) && is_dml && !self.is_op(at + 1, Op::LParen) => {
                 (Keyword::Using, 1)
             }
             () => return None,
@@ -249,13 +273,22 @@ impl Outline<'_> {
     }
 }
 
+impl TailClauses {
+    fn put(&mut self, open: OpenClause, end: u32) {
+        let clause = Some(open.close(end));
+        match open.keyword {
+            Some(Keyword::Order) => self.order_by = clause,
+            Some(Keyword::Limit) => self.limit = clause,
+            Some(Keyword::Returning) => self.returning = clause,
+            _ => {}
+        }
+    }
+}
+
 impl SelectClauses {
-    fn put(&mut self, open: (u32, u32, Option<Keyword>), end: u32) {
-        let clause = Some(Clause {
-            whole: TokenRange::new(open.0, end),
-            content: TokenRange::new(open.1, end),
-        });
-        match open.2 {
+    fn put(&mut self, open: OpenClause, end: u32) {
+        let clause = Some(open.close(end));
+        match open.keyword {
             None => self.items = clause,
             Some(Keyword::From) => self.from = clause,
             Some(Keyword::Set) => self.set = clause,

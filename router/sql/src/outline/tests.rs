@@ -16,10 +16,12 @@ fn clauses(sql: &str) -> Vec<String> {
     outlined(sql, |o, text| {
         let whole = o.whole();
         let s = o.select(0, whole.end);
-        let tail = o.tail(
-            TokenRange::new(s.end, whole.end),
-            !sql.to_lowercase().starts_with("select"),
-        );
+        let grammar = if sql.to_lowercase().starts_with("select") {
+            super::ClauseGrammar::Query
+        } else {
+            super::ClauseGrammar::Dml
+        };
+        let tail = o.tail(TokenRange::new(s.end, whole.end), grammar);
         let parts = [
             s.items,
             s.from,

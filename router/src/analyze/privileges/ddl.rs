@@ -2,10 +2,11 @@
 //! of these are certain.
 
 use super::PrivilegeCollector;
+use super::tables::Certainty;
 use crate::analyze::privileges::required::RequiredPrivilege;
 use crate::analyze::scope::is_system_schema;
 use crate::analyze::unknown_call::stored_call;
-use crate::parse::functions;
+use crate::parse::functions::{self, NameQuoting};
 use catalog::Privilege::{self, *};
 use catalog::routine::RoutineKind;
 use catalog::{GrantLevel, PrivilegeSet};
@@ -218,7 +219,7 @@ impl PrivilegeCollector<'_> {
                 if creates {
                     self.on_database_of(CreateRoutine, name);
                     // If this server version lacks the built-in function, calls would escape the checks.
-                    let built_in = functions::find(&name.name, false, self.ctx.flavor);
+                    let built_in = functions::find(&name.name, NameQuoting::Bare, self.ctx.flavor);
                     if kind == "FUNCTION" && built_in.is_some() {
                         self.server("a stored function with the name of a built-in function");
                     }
@@ -237,7 +238,7 @@ impl PrivilegeCollector<'_> {
         for table in self.table_names(0..self.tokens.len()) {
             PrivilegeSet::DML
                 .iter()
-                .for_each(|p| self.rows_of(p, table.name.clone(), false));
+                .for_each(|p| self.rows_of(p, table.name.clone(), Certainty::Possible));
         }
     }
 

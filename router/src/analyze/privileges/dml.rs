@@ -1,5 +1,6 @@
 //! The privileges that INSERT, REPLACE, UPDATE and DELETE require.
 
+use super::tables::Certainty;
 use super::{PrivilegeCollector, targets};
 use crate::parse::tokens::INSERT_MODIFIERS;
 use catalog::Privilege::{Delete, Insert, Select, Update};
@@ -46,7 +47,7 @@ impl PrivilegeCollector<'_> {
                     .for_each(|table| self.on_rows(*privilege, table)),
                 None => {
                     let all = self.table_names(start..end).into_iter();
-                    all.for_each(|table| self.rows_of(*privilege, table.name, false));
+                    all.for_each(|table| self.rows_of(*privilege, table.name, Certainty::Possible));
                 }
             }
         }
@@ -155,7 +156,7 @@ impl PrivilegeCollector<'_> {
                     .catalog
                     .placement_has(&t.placement, Capability::Grants)
             });
-            self.rows_of(Select, name, is_certain || is_unchecked);
+            self.rows_of(Select, name, Certainty::of(is_certain || is_unchecked));
         }
     }
 }

@@ -58,6 +58,23 @@ pub(super) struct NamedTable {
     pub exists: bool,
 }
 
+/// Whether a statement is known to need a privilege, or only may need it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Certainty {
+    Certain,
+    Possible,
+}
+
+impl Certainty {
+    pub(super) fn of(is_certain: bool) -> Self {
+        if is_certain {
+            Self::Certain
+        } else {
+            Self::Possible
+        }
+    }
+}
+
 impl PrivilegeCollector<'_> {
     /// Returns every identifier in a token range that may name a table.
     pub(super) fn table_names(&self, range: Range<usize>) -> Vec<NamedTable> {
@@ -144,7 +161,11 @@ impl PrivilegeCollector<'_> {
     /// Requires SELECT on the tables in a token range.
     pub(super) fn reads(&mut self, range: Range<usize>) {
         for table in self.table_names(range) {
-            self.rows_of(Privilege::Select, table.name, table.is_certain);
+            self.rows_of(
+                Privilege::Select,
+                table.name,
+                Certainty::of(table.is_certain),
+            );
         }
         self.other_databases();
     }
@@ -153,7 +174,7 @@ impl PrivilegeCollector<'_> {
     pub(super) fn reads_as_ddl(&mut self, range: Range<usize>) {
         for table in self.table_names(range) {
             let is_certain = table.is_certain || table.exists;
-            self.rows_of(Privilege::Select, table.name, is_certain);
+            self.rows_of(Privilege::Select, table.name, Certainty::of(is_certain));
         }
         self.other_databases();
     }
@@ -194,7 +215,8 @@ impl PrivilegeCollector<'_> {
     }
 
     /// Requires a privilege on the rows of a table, which may be temporary unless the catalog has it.
-    pub(super) fn rows_of(&mut self, privilege: Privilege, table: TableName, is_certain: bool) {
+    pub(super) fn rows_of(&mut self, privilege: Privilege, table: TableName, certainty: Certainty) {
+        let is_certain = certainty == Certainty::Certain;
         if is_information_schema(&table.database) {
             return;
         }
@@ -223,7 +245,7 @@ impl PrivilegeCollector<'_> {
 
     pub(super) fn on_rows(&mut self, privilege: Privilege, table: &ObjectName) {
         if let Some(table) = self.ctx.full_name(table) {
-            self.rows_of(privilege, table, true);
+            self.rows_of(privilege, table, Certainty::Certain);
         }
     }
 

@@ -261,7 +261,8 @@ impl RoutineRouting {
         let stored = |kind: &KeyType| Vec::from_iter(inserts.then(|| kind.clone()));
         let types = sharding.key.iter().map(|column| stored(&column.kind));
         self.add_key(
-            (&table, inserts),
+            &table,
+            inserts,
             key.into_iter().zip(types).collect(),
             collation,
         )
@@ -288,14 +289,15 @@ impl RoutineRouting {
         let column = |a: KeyArgument| Some((passed(a.position)?, a.types));
         let columns: Option<Vec<_>> = key.arguments.into_iter().map(column).collect();
         let columns = columns.ok_or_else(|| RoutineObstacle::NoKey(key.table.name.clone()))?;
-        self.add_key((&key.table, key.inserts), columns, collation)
+        self.add_key(&key.table, key.inserts, columns, collation)
     }
 
     /// Adds a use of a sharded table. `columns` has, for each sharding key column, the position of its
     /// parameter and the further types that the value is converted to.
     fn add_key(
         &mut self,
-        (table, inserts): (&Arc<Table>, bool),
+        table: &Arc<Table>,
+        inserts: bool,
         columns: Vec<(usize, Vec<KeyType>)>,
         collation: &str,
     ) -> Result<(), RoutineObstacle> {

@@ -270,10 +270,12 @@ fn is_operand(cursor: Cursor<'_>, tokens: &[Token], at: usize) -> bool {
 /// The parameters that equal the sharding key columns of a table instance; empty if it is not sharded.
 fn key_parameters(
     analysis: &Analysis<'_>,
-    i: usize,
+    instance: usize,
     placeholders: &[Option<usize>],
 ) -> Option<Vec<usize>> {
-    let points = analysis.constraints.points(i, analysis.key_width(i))?;
+    let points = analysis
+        .constraints
+        .points(instance, analysis.key_width(instance))?;
     let parameter = |source: &ValueSource| match source {
         ValueSource::Param(n) => *placeholders.get(usize::from(*n))?,
         _ => None,

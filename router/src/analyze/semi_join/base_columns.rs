@@ -33,12 +33,12 @@ impl<'a> Analysis<'a> {
         may_descend: impl Fn(&Relation, QueryId, InstanceColumn<'a>) -> bool,
     ) -> Option<InstanceColumn<'a>> {
         for _ in 0..DEPTH_MAX {
-            let instance = &self.instances[column.0];
+            let instance = &self.instances[column.instance];
             if instance.table().is_some() {
                 return Some(column);
             }
-            let query = self.query_with_own_names(column.0)?;
-            column = self.item_named(self.block_of(query)?, column.1)?;
+            let query = self.query_with_own_names(column.instance)?;
+            column = self.item_named(self.block_of(query)?, column.name)?;
             if !may_descend(&instance.relation, query, column) {
                 return None;
             }
@@ -80,13 +80,13 @@ impl<'a> Analysis<'a> {
         expression: &AnalyzedExpr<'a>,
     ) -> Option<InstanceColumn<'a>> {
         let column = self.instance_column(expression.plain_column()?)?;
-        block.instances.contains(&column.0).then_some(column)
+        block.instances.contains(&column.instance).then_some(column)
     }
 
     /// True if a query has no windows, and its rows with one value of `column` do not depend on the others.
     pub(crate) fn is_partitioned_by(&self, query: QueryId, column: InstanceColumn<'_>) -> bool {
         self.block_of(query).is_some_and(|block| {
-            block.instances.contains(&column.0)
+            block.instances.contains(&column.instance)
                 && !self.queries[query].has_limit()
                 && !self.block_properties(block).iter().any(|p| p.has_window)
                 && self.is_block_partitioned_by(column)
@@ -95,11 +95,13 @@ impl<'a> Analysis<'a> {
 
     /// True if, before LIMIT, the rows of its block with one value of `column` do not depend on the others.
     pub(crate) fn is_block_partitioned_by(&self, column: InstanceColumn<'_>) -> bool {
-        let id = self.instances[column.0].block;
+        let id = self.instances[column.instance].block;
         let block = &self.blocks[id];
         let is_column = |reference: &ColumnRef<'a>| {
             let found = self.instance_column(reference);
-            found.is_some_and(|(i, name)| i == column.0 && name.is_name(column.1))
+            found.is_some_and(|found| {
+                found.instance == column.instance && found.name.is_name(column.name)
+            })
         };
         let has_independent_groups = if block.group_by.is_empty() {
             !self.may_aggregate(block)
@@ -112,11 +114,11 @@ impl<'a> Analysis<'a> {
         };
         // In PARTITION BY, an unqualified name may refer to a select list item.
         let mut aliases = block.items.iter().filter_map(|item| item.alias);
-        let is_alias = aliases.any(|alias| alias.value.is_name(column.1));
+        let is_alias = aliases.any(|alias| alias.value.is_name(column.name));
         let is_certain = |c: &&ColumnRef<'a>| is_column(c) && (c.name.len() > 1 || !is_alias);
         let partitions = self.window_partitions(id, &self.block_expressions(id));
         has_independent_groups
             && partitions.iter().all(|by| by.iter().any(is_certain))
-            && !self.is_on_nullable_side(column.0)
+            && !self.is_on_nullable_side(column.instance)
     }
 }

@@ -68,7 +68,7 @@ pub(crate) fn find(database: Option<&str>, text: &[u8], tokens: &[Token]) -> Vec
 
 /// The name for a column of the derived table that replaces a system table. MariaDB names a result column as
 /// the query spells it, except for columns of a derived table.
-pub fn column_name(column: &str, (text, tokens): (&[u8], &[Token]), flavor: Flavor) -> String {
+pub fn column_name(column: &str, text: &[u8], tokens: &[Token], flavor: Flavor) -> String {
     let mut names = tokens.iter().filter_map(|t| spelling_of(text, *t));
     let written = names.find(|name| name.eq_ignore_ascii_case(column));
     let written = written.filter(|_| flavor.mariadb && !has_star(text, tokens));

@@ -107,7 +107,8 @@ pub(crate) fn table(name: &str) -> Option<VirtualTable> {
 /// All references to virtual tables in a query; empty unless at least one is a row source. `is_current` says
 /// whether `shardwright` is the current database.
 pub(crate) fn find(
-    (catalog, is_current): (&Catalog, bool),
+    catalog: &Catalog,
+    is_current: bool,
     text: &[u8],
     tokens: &[Token],
 ) -> Vec<VirtualName> {

@@ -91,7 +91,10 @@ impl UpdatableView {
 
     /// Refuses an UPDATE or DELETE that uses more than this view, or may move rows between shards.
     pub(crate) fn check_change(&self, analysis: &Analysis<'_>) -> Result<(), Refusal> {
-        let is_alone = matches!(&analysis.instances[..], [i] if i.table().is_some_and(|t| t.id == self.view.id));
+        let is_alone = match &analysis.instances[..] {
+            [only] => only.table().is_some_and(|table| table.id == self.view.id),
+            _ => false,
+        };
         let kind = analysis.blocks.first().map(|b| b.kind).filter(|_| is_alone);
         let assigned = match kind {
             Some(BlockKind::Update(update)) => changed_columns(update),

@@ -88,8 +88,11 @@ impl Args<'_> {
             // means can depend on the season in which a server was started.
             let may_differ =
                 self.context.zone.is_system() && self.strings != StringEncoding::Stored;
-            let unambiguous = usage == KeyUsage::Compare || time > given.micros || may_differ;
-            let offset = self.context.zone.offset(time, unambiguous, self.text_keys);
+            let offset = if usage == KeyUsage::Compare || time > given.micros || may_differ {
+                self.context.zone.unambiguous_offset(time, self.text_keys)
+            } else {
+                self.context.zone.offset(time, self.text_keys)
+            };
             time -= offset.ok_or(OFFSET_UNKNOWN)?;
             if usage == KeyUsage::Store && !TIMESTAMP_RANGE.contains(&time) {
                 return Err(OUT_OF_RANGE);
@@ -122,7 +125,8 @@ impl Args<'_> {
     /// `None` if a bound is not known.
     pub(crate) fn key_bounds(
         &self,
-        (low, high): (Option<ValueSource>, Option<ValueSource>),
+        low: Option<ValueSource>,
+        high: Option<ValueSource>,
         kind: &KeyType,
     ) -> Option<KeyBounds> {
         if *kind == KeyType::Date || kind.fractional_digits().is_some() {
@@ -164,7 +168,7 @@ impl Args<'_> {
                 return Some(None);
             };
             if matches!(kind, KeyType::Timestamp { .. }) {
-                let offset = self.context.zone.offset(time, true, self.text_keys);
+                let offset = self.context.zone.unambiguous_offset(time, self.text_keys);
                 time = time.checked_sub(offset.unwrap_or(offset_max))?;
             }
             Some(Some(KeyValue::Time(DateTime::from_epoch_micros(time)?)))

@@ -59,14 +59,18 @@ impl SessionZone {
     }
 
     /// The offset from UTC that a server applies to the time `local`; both are in microseconds. `None` if
-    /// it is not cached yet, or for a time that daylight saving time skips. With `unambiguous`, also `None`
-    /// if another instant may have the same local time.
-    pub(super) fn offset(
-        &self,
-        local: i64,
-        unambiguous: bool,
-        cache: &TextKeyCache,
-    ) -> Option<i64> {
+    /// it is not cached yet, or for a time that daylight saving time skips.
+    pub(super) fn offset(&self, local: i64, cache: &TextKeyCache) -> Option<i64> {
+        self.offset_within(local, 0, cache)
+    }
+
+    /// Like [`Self::offset`], but also `None` if another instant may have the same local time.
+    pub(super) fn unambiguous_offset(&self, local: i64, cache: &TextKeyCache) -> Option<i64> {
+        self.offset_within(local, TRANSITION_MICROS, cache)
+    }
+
+    /// The offset at `local`, if it is the same `reach` microseconds before and after.
+    fn offset_within(&self, local: i64, reach: i64, cache: &TextKeyCache) -> Option<i64> {
         let name = match self {
             Self::Unknown => return None,
             Self::Offset(seconds) => return Some(i64::from(*seconds) * SECOND_MICROS),
@@ -82,7 +86,6 @@ impl SessionZone {
             Some(i64::from(seconds) * SECOND_MICROS)
         };
         let start = local - local.rem_euclid(STEP_MICROS);
-        let reach = if unambiguous { TRANSITION_MICROS } else { 0 };
         // Take both samples before failing, so that one request fetches them.
         let first = sample(start - reach);
         let last = sample(start + STEP_MICROS - SECOND_MICROS + reach);

@@ -318,8 +318,8 @@ impl<'r> FetchSchedule<'r> {
 
     /// Marks a fetch as done. Returns the read for its rows that have not been fetched yet, if there may be
     /// any.
-    fn take(&mut self, n: usize) -> Option<TableRead<'r>> {
-        let wanted = self.pending.remove(n).read;
+    fn take(&mut self, position: usize) -> Option<TableRead<'r>> {
+        let wanted = self.pending.remove(position).read;
         let served = wanted.fetch.serves.iter().map(|i| (*i, wanted.copied));
         self.complete.extend(served);
         if wanted.shards.is_empty() {

@@ -50,8 +50,7 @@ impl InsertPlan {
             return Ok(InsertKeys::Local);
         };
         let rows = ids.rows.iter().enumerate();
-        let values =
-            rows.map(|(row, id)| self.row_values(global, (row, *id == RowId::Generated), args));
+        let values = rows.map(|(row, id)| self.row_values(global, row, *id, args));
         match values.collect() {
             Some(values) => Ok(InsertKeys::Known(global, values)),
             None => global
@@ -66,9 +65,11 @@ impl InsertPlan {
     fn row_values(
         &self,
         global: &GlobalInsert,
-        (row, is_generated): (usize, bool),
+        row: usize,
+        id: RowId,
         args: &Args<'_>,
     ) -> Option<RowValues> {
+        let is_generated = id == RowId::Generated;
         let keys = &global.keys;
         let is_upsert = matches!(global.handling, DuplicateHandling::Update(_));
         let is_needed = |at: usize| {

@@ -43,7 +43,7 @@ impl AccountPlanner<'_> {
                 self.begin("GRANT", &[])?;
             }
             if secret.is_some() && self.plan.catalog.user(&account).is_none() {
-                self.create_user(&account, true)?;
+                self.create_user(&account, secret.is_some())?;
             }
             let action = if change.revoke {
                 AccountAction::Revoke
@@ -92,8 +92,7 @@ impl AccountPlanner<'_> {
         &mut self,
         roles: &[NamedUser],
         users: &[NamedUser],
-        revoke: bool,
-        with_admin: bool,
+        action_for: impl Fn(String) -> AccountAction,
     ) -> Result<(), ClientError> {
         for role in roles {
             let role = self.name(role).key();
@@ -107,11 +106,7 @@ impl AccountPlanner<'_> {
                 let privilege = Privilege::Super.name();
                 return Err(PrivilegeError::GlobalPrivilegeDenied { privilege, what }.into());
             }
-            let action = if revoke {
-                AccountAction::RevokeRole(role)
-            } else {
-                AccountAction::GrantRole(role, with_admin)
-            };
+            let action = action_for(role);
             for user in users {
                 self.apply(&self.name(user), action.clone())?;
             }

@@ -36,7 +36,7 @@ pub fn of_user(
             &catalog.privileges_of(user, active),
             &name(key),
             &user.policy,
-            false,
+            mariadb,
         );
         for admin in [false, true] {
             let roles = Vec::from_iter(
@@ -67,7 +67,7 @@ pub fn of_user(
             &grantee.grants(),
             &name(key),
             &grantee.policy,
-            true,
+            mariadb,
         ));
     }
     let default = |role| format!("SET DEFAULT ROLE {} FOR {}", name(role), name(key));

@@ -2,7 +2,7 @@
 
 use crate::Refusal;
 use crate::analyze::program::Program;
-use crate::parse::functions::{Effects, effects};
+use crate::parse::functions::{Effects, NameQuoting, effects};
 use crate::parse::statement_flags::{StatementFlags, uses_sequences};
 use crate::parse::tokens::{is_any_word, is_word};
 use crate::plan::engine_limits::TableFeature;
@@ -12,13 +12,13 @@ use sql::cursor::is_op_at;
 use sql::ident::name_of;
 use sql::{Op, Token, TokenKind};
 
-fn calls(text: &[u8], tokens: &[Token], i: usize, wanted: fn(Effects) -> bool) -> bool {
+fn calls(text: &[u8], tokens: &[Token], at: usize, wanted: fn(Effects) -> bool) -> bool {
     let is = |n: usize, op| is_op_at(tokens, n, op);
     let named = |t: &Token| match t.kind {
-        TokenKind::Word => wanted(effects(&text[t.range()], false)),
-        _ => name_of(text, *t).is_some_and(|n| wanted(effects(n.as_bytes(), true))),
+        TokenKind::Word => wanted(effects(&text[t.range()], NameQuoting::Bare)),
+        _ => name_of(text, *t).is_some_and(|n| wanted(effects(n.as_bytes(), NameQuoting::Quoted))),
     };
-    let before = i.checked_sub(1).and_then(|b| tokens.get(b));
+    let before = at.checked_sub(1).and_then(|b| tokens.get(b));
     // `KEY rand (rand)` names an index, and `CREATE TABLE rand (...)` a table.
     let names_something = before.is_some_and(|t| {
         let keywords = [
@@ -33,7 +33,7 @@ fn calls(text: &[u8], tokens: &[Token], i: usize, wanted: fn(Effects) -> bool) -
         ];
         t.kind == TokenKind::Op(Op::Dot) || is_any_word(text, *t, &keywords)
     });
-    is(i + 1, Op::LParen) && !names_something && named(&tokens[i])
+    is(at + 1, Op::LParen) && !names_something && named(&tokens[at])
 }
 
 /// Checks the defaults and generated columns of a table definition.

@@ -39,7 +39,7 @@ use catalog::definition::Column;
 use catalog::{Placement, SameName, Table, TableName};
 use errors::{Cause, ErrorClass, InsertError, Obstacle, ReadError, WriteError};
 use sql::TokenRange;
-use sql::insert::{Insert, InsertSource};
+use sql::insert::{Insert, InsertSource, InsertVerb};
 use sql::load_data::Load;
 use sqlparser::ast::Expr;
 use std::sync::Arc;
@@ -76,15 +76,13 @@ pub enum StagedEffect {
 /// How staged rows are inserted into their table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Added {
-    /// The statement is a REPLACE.
-    pub replace: bool,
-    /// The statement has IGNORE.
-    pub ignore: bool,
+    /// INSERT, INSERT IGNORE or REPLACE.
+    pub verb: InsertVerb,
     /// The tokens from ON DUPLICATE KEY UPDATE to the end.
     pub on_duplicate: Option<TokenRange>,
     /// References to the SELECT's columns in that clause, each with its replacement for the shards.
     pub of_query: Vec<(TokenRange, String)>,
-    /// The tokens from RETURNING to the end; never set together with `ignore` or `on_duplicate`.
+    /// The tokens from RETURNING to the end; never set together with IGNORE or `on_duplicate`.
     pub returning: Option<TokenRange>,
     /// The number of parameters before these clauses.
     pub params_before: u16,
@@ -348,8 +346,7 @@ impl Planner<'_> {
         let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Added(Added {
-                replace: insert.replace,
-                ignore: insert.ignore,
+                verb: insert.verb(),
                 on_duplicate: insert.on_duplicate.as_ref().map(|_| tail),
                 of_query,
                 returning: insert.returning.then_some(tail),
@@ -409,16 +406,20 @@ impl Planner<'_> {
             names: &names,
             ..self
         };
+        let verb = if load.replace {
+            InsertVerb::Replace
+        } else {
+            InsertVerb::Ignore
+        };
         let staged = StagedWrite {
             targets: vec![table.clone()],
             effect: StagedEffect::Added(Added {
-                replace: load.replace,
-                ignore: !load.replace,
+                verb,
                 on_duplicate: None,
                 of_query: Vec::new(),
                 returning: None,
                 params_before: 0,
-                handling: DuplicateHandling::of_verb(load.replace, !load.replace),
+                handling: DuplicateHandling::of_verb(verb),
                 has_default_id: false,
                 reads_unlocked: false,
                 input: None,

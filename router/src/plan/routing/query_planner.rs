@@ -264,9 +264,10 @@ impl Planner<'_> {
                 );
                 let gather = gather.map_err(|own| if of_view { own } else { refusal })?;
                 let f = self.query_plan(access_of(statement, self.flags), Target::Gathered);
+                let is_sharded_only = false;
                 let read = analysis
                     .filter(|_| is_understood)
-                    .map(|a| self.read_plan(a, Some(&gather), false));
+                    .map(|a| self.read_plan(a, Some(&gather), is_sharded_only));
                 let cross_shard = Some(Box::new(CrossShardPlan {
                     read: read.unwrap_or_default(),
                     ..CrossShardPlan::by(Ok(gather))

@@ -137,7 +137,7 @@ async fn place(
         let mut placed = ByShard::new();
         let mut refusal = None;
         for (position, value) in values.iter().enumerate() {
-            match cx.keys.entry_shard((key, index), value, text_keys) {
+            match cx.keys.entry_shard(key, index, value, text_keys) {
                 Ok(shard) => placed.entry(shard).or_default().push(position),
                 Err(why) => refusal = refusal.or(Some(why)),
             }

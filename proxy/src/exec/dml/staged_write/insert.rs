@@ -129,7 +129,7 @@ pub(super) async fn write(
 impl Inserter<'_> {
     fn has_triggers(&self) -> bool {
         let mut triggers = self.staging.table.definition.triggers.iter();
-        triggers.any(|t| t.event.ends_with("INSERT") || self.added.replace)
+        triggers.any(|t| t.event.ends_with("INSERT") || self.added.verb == InsertVerb::Replace)
     }
 
     /// Returns true if LAST_INSERT_ID() is preset to the marker of [`insert_id`]. A user's trigger could read
@@ -207,13 +207,12 @@ impl Inserter<'_> {
         let options = Options {
             counted,
             is_split: staging.table.sharding().is_some(),
-            duplicates: Duplicates::of(added.ignore),
+            duplicates: Duplicates::of(added.verb == InsertVerb::Ignore),
             clock: clock.filter(|_| counted.is_some() || has_triggers),
             insert_id: (of_tail.last_insert_id || has_triggers).then_some(preset),
             tail_params: tail_bound.map(|b| (b, added.params_before)),
         };
-        let insert =
-            RowStatement::insert(staging, InsertVerb::of(added.replace, added.ignore), tail);
+        let insert = RowStatement::insert(staging, added.verb, tail);
         let sums = run_steps(session, gather.thread(), async |mut sources| {
             if self.needs_client_settings() {
                 sources = sources.with_client_settings();
@@ -322,7 +321,8 @@ async fn report_id(
     let is_load = run.plan.flags.loads;
     let count = allocated.clone().count() as u64;
     let is_whole = is_load && response.ok.affected_rows == count && response.ok.warnings == 0;
-    if (added.ignore || added.on_duplicate.is_some()) && count > 0 && !is_whole {
+    if (added.verb == InsertVerb::Ignore || added.on_duplicate.is_some()) && count > 0 && !is_whole
+    {
         let counted = counted(run.catalog, &staging.table);
         let sharding = staging.table.sharding();
         let shards = sharding.map_or(counted.as_slice(), |s| s.shards());
@@ -527,7 +527,7 @@ fn report(
 ) {
     let is_load = run.plan.flags.loads;
     response.ok.last_insert_id = 0;
-    if added.replace || added.ignore || added.on_duplicate.is_some() {
+    if added.verb != InsertVerb::Insert || added.on_duplicate.is_some() {
         response.ok.affected_rows = sum.affected;
         if is_load {
             response.ok.info = load_data_info(&response.ok.info, sum.affected);

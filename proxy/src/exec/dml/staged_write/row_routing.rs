@@ -77,7 +77,7 @@ fn route_row<'r>(
         let (column, value) = cell(&k.name).ok_or(AvailabilityError::UnexpectedState { what })?;
         values.push(ParamRef::of_cell(column, value));
     }
-    let key = key_in_zone(sharding, (text_keys, zone), |i| values[i]);
+    let key = key_in_zone(sharding, text_keys, zone, |i| values[i]);
     let key = key.map_err(|e| InsertError::InvalidKeyValue {
         value: e.value,
         column: sharding.key[e.column].name.clone(),

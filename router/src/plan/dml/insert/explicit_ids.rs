@@ -36,29 +36,24 @@ impl ExplicitIds {
         // A trigger may set the column to NULL.
         let is_plain = !table.is_view() && table.definition.triggers.is_empty();
         let kinds = id_column(table).filter(|_| is_plain);
-        let kinds = kinds.and_then(|id| values_of(insert, id));
+        let kinds = kinds.and_then(|id| values_of(insert, table, id));
         Self(kinds.unwrap_or_default().into())
     }
 }
 
-/// The AUTO_INCREMENT column, and its position in rows without a column list (`None` if it is invisible).
-fn id_column(table: &Table) -> Option<(Option<usize>, &Column)> {
-    let id = table.definition.columns.iter().find(|c| c.auto_increment)?;
-    Some((
-        table.definition.visible().position(|c| c.auto_increment),
-        id,
-    ))
+fn id_column(table: &Table) -> Option<&Column> {
+    table.definition.columns.iter().find(|c| c.auto_increment)
 }
 
 /// Each row's value for the id column; `None` if ids may come from elsewhere, or the response does not report
 /// them (RETURNING).
-fn values_of(insert: &Insert, (at, id): (Option<usize>, &Column)) -> Option<Vec<ValueKind>> {
+fn values_of(insert: &Insert, table: &Table, id: &Column) -> Option<Vec<ValueKind>> {
     if insert.on_duplicate.is_some() || insert.returning {
         return None;
     }
     let place = match insert.columns.as_ref().filter(|named| !named.is_empty()) {
         Some(named) => named.iter().position(|c| c.is_name(&id.name)),
-        None => at,
+        None => table.definition.visible().position(|c| c.auto_increment),
     };
     let Some(place) = place else {
         return Some(vec![ValueKind::Default]);
@@ -76,6 +71,6 @@ fn may_give(insert: Option<&Insert>, table: &Table) -> bool {
         return false;
     };
     let gives = |kind: &ValueKind| !matches!(kind, ValueKind::Null | ValueKind::Default);
-    let kinds = insert.and_then(|insert| values_of(insert, id));
+    let kinds = insert.and_then(|insert| values_of(insert, table, id));
     kinds.is_none_or(|kinds| kinds.iter().any(gives))
 }

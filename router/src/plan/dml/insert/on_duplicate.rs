@@ -50,8 +50,8 @@ pub struct KeyAssignments {
 
 impl DuplicateHandling {
     /// The handling of a statement without ON DUPLICATE KEY UPDATE.
-    pub(in crate::plan) fn of_verb(replace: bool, ignore: bool) -> Self {
-        match InsertVerb::of(replace, ignore) {
+    pub(in crate::plan) fn of_verb(verb: InsertVerb) -> Self {
+        match verb {
             InsertVerb::Insert => Self::Error,
             InsertVerb::Ignore => Self::Ignore,
             InsertVerb::Replace => Self::Replace,
@@ -65,7 +65,7 @@ impl DuplicateHandling {
         insert: &Insert,
     ) -> Result<Self, Refusal> {
         let Some(columns) = &insert.on_duplicate else {
-            return Ok(Self::of_verb(insert.replace, insert.ignore));
+            return Ok(Self::of_verb(insert.verb()));
         };
         let Some(keys) = keys else {
             return Ok(Self::Update(KeyAssignments::default()));

@@ -8,6 +8,7 @@ use crate::plan::Planner;
 use catalog::definition::{ForeignKey, RowAccess, Trigger};
 use catalog::{Catalog, Table, TableName};
 use errors::WriteError;
+use sql::insert::InsertVerb;
 use std::sync::Arc;
 
 impl Planner<'_> {
@@ -43,7 +44,7 @@ impl Planner<'_> {
             StagedEffect::Added(added) => (
                 is_at("INSERT")
                     || is_at("UPDATE") && added.on_duplicate.is_some()
-                    || is_at("DELETE") && added.replace,
+                    || is_at("DELETE") && added.verb == InsertVerb::Replace,
                 // RETURNING shows the rows of the staging table.
                 added.returning.is_none(),
             ),

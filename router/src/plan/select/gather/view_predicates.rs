@@ -4,7 +4,7 @@
 use super::fetch::TableUses;
 use crate::analyze::instance::TableInstanceId;
 use crate::analyze::predicate_pushdown::PushdownPredicate;
-use crate::analyze::semi_join::JoinKeyType;
+use crate::analyze::semi_join::{InstanceColumn, JoinKeyType};
 use crate::analyze::{Analysis, views};
 use crate::plan::Planner;
 use catalog::{SameName, Table, TableId};
@@ -49,11 +49,10 @@ impl Planner<'_> {
             };
             let links = inner.semi_joins();
             let first = (instance + 1) * INSTANCES_MAX;
-            let uses = tables.map(|t| {
-                Some((
-                    t.id,
-                    TableUses::of(inner, &links, t, true)?.into_statement(first, of_instance),
-                ))
+            let beyond_limit = true;
+            let uses = tables.map(|table| {
+                let uses = TableUses::of(inner, &links, table, beyond_limit)?;
+                Some((table.id, uses.into_statement(first, of_instance)))
             });
             uses.collect()
         })
@@ -82,9 +81,13 @@ fn on_base_table(
             JoinKeyType::of(column.definition)?,
             JoinKeyType::Text | JoinKeyType::Ascii
         );
+        let filtered = InstanceColumn {
+            instance: column.instance,
+            name: &column.definition.name,
+        };
         let is_pushable = !(is_text && is_grouped)
             && *instance.get_or_insert(column.instance) == column.instance
-            && inner.is_partitioned_by(0, (column.instance, &column.definition.name));
+            && inner.is_partitioned_by(0, filtered);
         is_pushable.then(|| name.clone_from(&column.definition.name))?;
     }
     Some((instance?, pushed))

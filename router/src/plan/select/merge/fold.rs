@@ -62,7 +62,7 @@ struct Wrapped<'e> {
 }
 
 impl<'s, 'a> MergePlanner<'s, 'a> {
-    /// Plans the fold of `expr` if it is an order-dependent aggregate; `item` is its index in the select list.
+    /// Plans the fold of `expr` if it is an order-dependent aggregate; `item` is its select list index.
     pub(super) fn folded(
         &mut self,
         expression: &AnalyzedExpr<'a>,
@@ -201,7 +201,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     pub(super) fn fold(
         &mut self,
         rows: &RowOrder,
-        (groups, order): (&[Group<'s, 'a>], &[(usize, bool)]),
+        groups: &[Group<'s, 'a>],
+        order: &[(usize, bool)],
         keys: &mut Vec<SortKey>,
     ) -> Option<Fold> {
         let (alias, definition) = self.only_table()?;

@@ -69,7 +69,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 return None;
             }
             Some(_) if self.depends_on_plan(&columns) => return None,
-            Some(rows) => Some(Box::new(self.fold(&rows, (&groups, &order), &mut keys)?)),
+            Some(rows) => Some(Box::new(self.fold(&rows, &groups, &order, &mut keys)?)),
             None => None,
         };
         let whole = groups.is_empty() || !having.is_empty() || keys.len() > groups.len();
@@ -265,9 +265,13 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         self.items.get(n)?.clone()
     }
 
-    fn is_same_aggregate<'p>(&self, a: &'p AnalyzedExpr<'_>, b: &'p AnalyzedExpr<'_>) -> bool {
+    fn is_same_aggregate<'p>(
+        &self,
+        left: &'p AnalyzedExpr<'_>,
+        right: &'p AnalyzedExpr<'_>,
+    ) -> bool {
         let aggregate = |p: &'p AnalyzedExpr<'_>| self.aggregate(p, p.expr);
-        let (Some((x, f)), Some((y, g))) = (aggregate(a), aggregate(b)) else {
+        let (Some((x, f)), Some((y, g))) = (aggregate(left), aggregate(right)) else {
             return false;
         };
         let columns = |p: &AnalyzedExpr<'_>| -> Vec<_> {
@@ -280,7 +284,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             p.calls.len() == 1
                 && e.is_none_or(|e| matches!(e, Expr::Identifier(_) | Expr::CompoundIdentifier(_)))
         };
-        x.name.is_name(&y.name) && simple(a, f) && simple(b, g) && columns(a) == columns(b)
+        x.name.is_name(&y.name)
+            && simple(left, f)
+            && simple(right, g)
+            && columns(left) == columns(right)
     }
 
     /// The call and its argument (`None` for `*`), if `expr` is the only aggregate in `expression`.
@@ -318,10 +325,10 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         }
     }
 
-    /// How select item `n` is combined across the rows of a group.
+    /// How select item `item` is combined across the rows of a group.
     fn combine(
         &mut self,
-        n: usize,
+        item: usize,
         expression: &'s AnalyzedExpr<'a>,
         groups: &[Group<'s, 'a>],
     ) -> Option<Combine> {
@@ -339,7 +346,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             let follows = properties.is_row_local() && !properties.effects.clock && by_groups;
             return (is_group || follows).then_some(Combine::First);
         }
-        let folded = self.folded(expression, expression.expr, Some(n));
+        let folded = self.folded(expression, expression.expr, Some(item));
         if let Some(combine) = folded.or_else(|| self.combine_distinct(expression)) {
             return Some(combine);
         }
@@ -359,7 +366,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
                 let at = match &by {
                     // ENUM and SET compare as strings here.
                     Comparison::Number | Comparison::Formatted(_) => return None,
-                    Comparison::Value | Comparison::Bytes => ColumnAt::Visible(n),
+                    Comparison::Value | Comparison::Bytes => ColumnAt::Visible(item),
                     by => {
                         let quiet = self.is_quiet(expression, e);
                         let tokens = self.copied(expression).filter(|_| quiet)?;

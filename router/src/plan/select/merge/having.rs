@@ -9,6 +9,13 @@ use crate::parse::value_source::ValueSource;
 use sqlparser::ast::{BinaryOperator, Expr};
 use std::cmp::Ordering::{Equal, Greater, Less};
 
+/// A side of a comparison.
+#[derive(Clone, Copy)]
+enum Side {
+    Left,
+    Right,
+}
+
 impl<'s, 'a> MergePlanner<'s, 'a> {
     /// The HAVING conditions; `None` if one has an unsupported form.
     pub(super) fn having(&mut self, columns: &[Combine]) -> Option<Vec<Having<ValueSource>>> {
@@ -19,8 +26,8 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
             };
             let (aggregate, value, operator) =
                 match (source(self.a.tokens, left), source(self.a.tokens, right)) {
-                    (None, Some(value)) => (left, value, comparator(op, false)?),
-                    (Some(value), None) => (right, value, comparator(op, true)?),
+                    (None, Some(value)) => (left, value, comparator(op, Side::Left)?),
+                    (Some(value), None) => (right, value, comparator(op, Side::Right)?),
                     _ => return None,
                 };
             Some(Having {
@@ -76,15 +83,15 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
     }
 }
 
-fn comparator(op: &BinaryOperator, is_swapped: bool) -> Option<Comparator> {
+fn comparator(op: &BinaryOperator, aggregate: Side) -> Option<Comparator> {
     use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
-    Some(match (op, is_swapped) {
+    Some(match (op, aggregate) {
         (Eq, _) => &[Equal],
         (NotEq, _) => &[Less, Greater],
-        (Lt, false) | (Gt, true) => &[Less],
-        (LtEq, false) | (GtEq, true) => &[Less, Equal],
-        (Gt, false) | (Lt, true) => &[Greater],
-        (GtEq, false) | (LtEq, true) => &[Greater, Equal],
+        (Lt, Side::Left) | (Gt, Side::Right) => &[Less],
+        (LtEq, Side::Left) | (GtEq, Side::Right) => &[Less, Equal],
+        (Gt, Side::Left) | (Lt, Side::Right) => &[Greater],
+        (GtEq, Side::Left) | (LtEq, Side::Right) => &[Greater, Equal],
         _ => return None,
     })
 }

@@ -90,16 +90,20 @@ impl<'a> MergePlanner<'_, 'a> {
         (is_date && is_text).then_some(token)
     }
 
-    /// True if `a` and `b` are the same expression on the same columns; their literals are compared at each
-    /// execution.
-    pub(super) fn is_written_alike(&mut self, a: &AnalyzedExpr<'a>, b: &AnalyzedExpr<'a>) -> bool {
-        let (Some(x), Some(y)) = (self.copied(a), self.copied(b)) else {
+    /// True if `left` and `right` are the same expression on the same columns; their literals are compared
+    /// at each execution.
+    pub(super) fn is_written_alike(
+        &mut self,
+        left: &AnalyzedExpr<'a>,
+        right: &AnalyzedExpr<'a>,
+    ) -> bool {
+        let (Some(x), Some(y)) = (self.copied(left), self.copied(right)) else {
             return false;
         };
-        let mut columns = a.columns.iter().zip(&b.columns);
-        let is_alike = a.expr == b.expr
+        let mut columns = left.columns.iter().zip(&right.columns);
+        let is_alike = left.expr == right.expr
             && x.end - x.start == y.end - y.start
-            && columns.all(|(a, b)| a.binding == b.binding);
+            && columns.all(|(left, right)| left.binding == right.binding);
         if is_alike {
             self.equal.extend((x.start..x.end).zip(y.start..y.end));
         }

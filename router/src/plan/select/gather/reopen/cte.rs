@@ -12,12 +12,21 @@ use sql::{LexMode, Op, TokenKind, TokenRange};
 pub(super) const TWICE: &str = "MySQL re-evaluates a CTE on temporary tables for each reference, and a CTE \
     that is used twice may be nondeterministic or has parameters";
 
+/// A CTE, by its position in the WITH clause of a query.
+#[derive(Clone, Copy, PartialEq)]
+struct CteId {
+    query: QueryId,
+    position: usize,
+}
+
 impl ReopenRewriter<'_, '_> {
     /// Duplicates one CTE that has several references, for one of them. `None` if there is no such CTE.
     pub(super) fn split_shared_cte(&self) -> Result<Option<Vec<u8>>, &'static str> {
         let queries = self.a.queries.iter().enumerate();
         let all: Vec<_> = queries
-            .flat_map(|(q, query)| (0..query.ctes.len()).map(move |n| (q, n)))
+            .flat_map(|(query, with)| {
+                (0..with.ctes.len()).map(move |position| CteId { query, position })
+            })
             .collect();
         for &with in all.iter().rev() {
             let uses = (0..self.a.instances.len()).filter(|i| self.is_use(*i, with));
@@ -94,20 +103,23 @@ impl ReopenRewriter<'_, '_> {
             && tokens.iter().all(|t| t.kind != TokenKind::Param)
     }
 
-    fn is_use(&self, i: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
-        matches!(self.a.instances[i].relation, Relation::Cte(query, at) if (query, at) == (q, n))
+    fn is_use(&self, id: TableInstanceId, with: CteId) -> bool {
+        match self.a.instances[id].relation {
+            Relation::Cte(query, position) => with == CteId { query, position },
+            _ => false,
+        }
     }
 
     /// True if an instance is inside the given CTE.
-    fn is_in(&self, id: TableInstanceId, (q, n): (QueryId, usize)) -> bool {
-        let of_with = self.a.queries[q].ctes[n].query;
+    fn is_in(&self, id: TableInstanceId, with: CteId) -> bool {
+        let of_with = self.a.queries[with.query].ctes[with.position].query;
         let block = &self.a.blocks[self.a.instances[id].block];
         self.a
             .enclosing_queries(block)
             .any(|query| Some(query) == of_with)
     }
 
-    fn reads_gathered(&self, with: (QueryId, usize)) -> bool {
+    fn reads_gathered(&self, with: CteId) -> bool {
         let mut inside = (0..self.a.instances.len()).filter(|i| self.is_in(*i, with));
         // Another CTE may read temporary tables.
         inside.any(|i| {

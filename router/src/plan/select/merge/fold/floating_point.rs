@@ -97,16 +97,16 @@ impl<'a> MergePlanner<'_, 'a> {
         Some((Combine::Double(folded), order))
     }
 
-    /// True if a sum of `e` should be a floating-point number; the result metadata confirms it at execution.
-    fn is_double(&self, expression: &AnalyzedExpr<'a>, e: &Expr) -> bool {
+    /// True if a sum of `operand` should be a floating-point number; the result metadata confirms it.
+    fn is_double(&self, expression: &AnalyzedExpr<'a>, operand: &Expr) -> bool {
         use BinaryOperator::{Divide, Minus, Multiply, Plus};
-        let is = |e: &Expr| self.is_double(expression, e);
-        if let Some(all) = choices(e) {
+        let is = |operand: &Expr| self.is_double(expression, operand);
+        if let Some(all) = choices(operand) {
             return all.into_iter().any(is);
         }
-        match e {
+        match operand {
             Expr::Identifier(_) | Expr::CompoundIdentifier(_) => self
-                .column(expression, e)
+                .column(expression, operand)
                 .is_some_and(|c| FLOATING_TYPES.contains(&c.base_type())),
             Expr::UnaryOp {
                 op: UnaryOperator::Minus | UnaryOperator::Plus,
@@ -121,7 +121,7 @@ impl<'a> MergePlanner<'_, 'a> {
                 matches!(data_type, DataType::Double(_) | DataType::Float(_))
             }
             Expr::Function(f) => match arguments(f, &TYPE_PRESERVING) {
-                Some(all) => all.first().is_some_and(|e| is(e)),
+                Some(all) => all.first().is_some_and(|operand| is(operand)),
                 None => arguments(f, &FLOATING).is_some(),
             },
             _ => false,
