@@ -40,6 +40,7 @@ use smallvec::SmallVec;
 use sql::budget::{self, BudgetExceeded};
 use sql::cursor::is_op_at;
 use sql::ident::name_of;
+use sql::name_case::is_accented;
 use sql::user_variable::user_variable_name;
 use sql::{Lexed, Op, Statement, Token, TokenKind};
 use std::sync::Arc;
@@ -59,7 +60,6 @@ const RESERVED_VARIABLES: [&str; 3] = [
 
 /// True if a server may treat `name` as the variable `known`: MySQL ignores accents and trailing spaces.
 fn may_be_spelled(known: &str, name: &str) -> bool {
-    let is_accented = |c: char| matches!(c, '\u{C0}'..='\u{24F}' | '\u{1E00}'..='\u{212B}');
     let name = name.trim_end_matches(' ');
     let mut pairs = name.chars().zip(known.chars());
     name.chars().count() == known.len() && pairs.all(|(c, k)| c == k || is_accented(c))

@@ -2,6 +2,11 @@
 
 use std::borrow::Cow;
 
+/// True for a character that a server may compare as if it had no accent.
+pub fn is_accented(character: char) -> bool {
+    matches!(character, '\u{C0}'..='\u{24F}' | '\u{1E00}'..='\u{212B}')
+}
+
 /// True for a character that all servers fold to the same lower-case letter. Their case tables come from
 /// different Unicode versions, and map `İ` and the Kelvin sign to ASCII letters, which could turn an
 /// identifier into a keyword.

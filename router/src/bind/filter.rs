@@ -39,6 +39,19 @@ impl FilterText {
         self.params.extend_from_slice(&other.params);
     }
 
+    /// Appends clauses of the statement, each on a line of its own.
+    pub(crate) fn push_clauses(
+        &mut self,
+        from: TokenRange,
+        conditions: Option<TokenRange>,
+        args: &Args<'_>,
+    ) {
+        for tokens in [from].into_iter().chain(conditions) {
+            self.push(&Self::part(tokens, args));
+            self.push_str("\n");
+        }
+    }
+
     /// Renders a predicate with the values of an execution, if it raises no warnings and means the same in
     /// every session.
     pub(crate) fn of(predicate: &PushdownPredicate, args: &Args<'_>) -> Option<Self> {

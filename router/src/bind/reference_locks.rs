@@ -32,11 +32,7 @@ pub struct KeyLockRoute {
 impl KeyLocks {
     pub(crate) fn route(&self, shards: Shards, args: &Args<'_>) -> KeyLockRoute {
         let mut from = FilterText::plain("");
-        for tokens in [Some(self.from), self.conditions].into_iter().flatten() {
-            let part = FilterText::part(tokens, args);
-            from.text.extend([&part.text[..], b"\n"].concat());
-            from.params.extend(part.params);
-        }
+        from.push_clauses(self.from, self.conditions, args);
         KeyLockRoute {
             shards,
             tables: self.tables.clone(),

@@ -5,6 +5,7 @@ use super::declaration::list_items;
 use crate::analyze::unknown_call::stored_calls;
 use catalog::Catalog;
 use catalog::routine::{RoutineDefinition, RoutineId, RoutineKind, StoredRoutine};
+use sql::name_case::is_accented;
 use sql::{Flavor, LexMode, Lexed, ObjectName, Op};
 use std::ops::Range;
 
@@ -98,7 +99,6 @@ impl RoutineCall {
 
     /// True if a server may take the called name for that of `id`.
     pub fn may_name(&self, id: &RoutineId) -> bool {
-        let is_accented = |c: char| matches!(c, '\u{C0}'..='\u{24F}' | '\u{1E00}'..='\u{212B}');
         let called = self.id.name.table.chars();
         let known = id.name.table.chars();
         self.id.kind == id.kind

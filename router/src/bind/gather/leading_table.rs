@@ -41,14 +41,7 @@ impl LeadingPlan {
         let is_exact = matches!(&copied.fetches[..], [only] if only.is_exact);
         let wanted = rows_of(&self.of.first, args).filter(|n| is_exact && *n <= WANTED_MAX)?;
         let mut result_keys = FilterText::plain(format!("SELECT {} FROM ", self.key));
-        for tokens in [Some(self.of.from), self.of.conditions]
-            .into_iter()
-            .flatten()
-        {
-            let part = FilterText::part(tokens, args);
-            result_keys.text.extend([&part.text[..], b"\n"].concat());
-            result_keys.params.extend(part.params);
-        }
+        result_keys.push_clauses(self.of.from, self.of.conditions, args);
         result_keys.text.extend(self.first(wanted).into_bytes());
         Some(LeadingRoute {
             plan: self.clone(),
