@@ -48,7 +48,9 @@ impl Session {
             ClientCommand::StmtSendLongData => {
                 Ok(send_long_data::run(&self.worker, &mut self.client, body))
             }
-            ClientCommand::StmtClose => Ok(stmt_close::run(self, body)),
+            ClientCommand::StmtClose => {
+                Ok(stmt_close::run(&mut self.client, &mut self.branches, body))
+            }
             ClientCommand::StmtReset => stmt_reset::run(self, body),
             ClientCommand::StmtFetch => fetch::run(self, body).await,
             ClientCommand::SetOption => set_option::run(self, body),

@@ -295,8 +295,12 @@ fn temporary_tables_shard(
 }
 
 /// Returns the session's default shard, for statements that any shard can run.
-pub(crate) fn default_shard(session: &Session, catalog: &Catalog) -> Result<ShardId, ExecError> {
-    let owner = temporary_tables_shard(&session.client, &session.branches, catalog);
-    let shard = owner.or_else(|| catalog.default_shard(session.client.database.name()));
+pub(crate) fn default_shard(
+    client: &ClientState,
+    branches: &Branches,
+    catalog: &Catalog,
+) -> Result<ShardId, ExecError> {
+    let owner = temporary_tables_shard(client, branches, catalog);
+    let shard = owner.or_else(|| catalog.default_shard(client.database.name()));
     shard.ok_or_else(|| router::plan::no_shards().into())
 }

@@ -28,12 +28,14 @@ pub(crate) mod variables;
 pub(crate) mod virtual_tables;
 
 use crate::exec::Run;
-use crate::exec::backend::leased::{TextResult, decode_lossy};
+use crate::exec::backend::leased::decode_lossy;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use errors::ReadError;
+use shard::TextRow;
+use wire::column::ResultColumn;
 use wire::resultset::ResultSet;
 
 /// Sends a result set that the proxy has built.
@@ -69,7 +71,7 @@ fn send_listing(
 }
 
 /// Converts the values of a listing to strings; fails if one is not UTF-8.
-fn decode_listing((columns, rows): TextResult) -> Result<ResultSet, ExecError> {
+fn decode_listing(columns: Vec<ResultColumn>, rows: Vec<TextRow>) -> Result<ResultSet, ExecError> {
     let mut values = rows.iter().flatten().flatten();
     if values.any(|value| str::from_utf8(value).is_err()) {
         return Err(ReadError::ListingNotUtf8.into());

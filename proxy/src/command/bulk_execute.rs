@@ -175,7 +175,7 @@ async fn execute_rows(
         let Some(row) = row else { return Ok(sum) };
         // The table may have been resharded since the previous row.
         let catalog = session.worker.catalog();
-        let plan = current_plan(session, statement, &catalog);
+        let plan = current_plan(&session.worker, &session.client, statement, &catalog);
         let (nulls, types, values) = row.into_parts();
         let bound = BoundStatement::new(statement.text.clone(), &nulls, types, &values, Vec::new());
         let mut bound = bound.map_err(malformed_execute)?;

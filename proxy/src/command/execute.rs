@@ -8,9 +8,11 @@ use crate::exec::Run;
 use crate::exec::backend::bound_statement::{BoundStatement, statement_key};
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::prepare_context;
+use crate::session::client_state::ClientState;
 use crate::session::prepared_statements::ClientStatement;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::statement;
+use crate::worker::Worker;
 use catalog::Catalog;
 use router::bind::parameter_types::takes_values;
 use router::parse::tokens::is_word;
@@ -104,7 +106,7 @@ pub(super) async fn in_statement_database(
     // Unqualified names refer to the database that was current at prepare time.
     let current = std::mem::replace(&mut session.client.database, statement.database.clone());
     let catalog = session.worker.catalog();
-    let plan = current_plan(session, statement, &catalog);
+    let plan = current_plan(&session.worker, &session.client, statement, &catalog);
     session.client.set_plan(&plan);
     let run = Run::new(&statement.text, &statement.lexed, &plan, &catalog);
     let done = execute(session, run).await;
@@ -117,17 +119,13 @@ pub(super) async fn in_statement_database(
 
 /// Returns the plan of a prepared statement, replanning it if the catalog epoch has changed.
 pub(super) fn current_plan(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     statement: &ClientStatement,
     catalog: &Catalog,
 ) -> Rc<CachedPlan> {
     if statement.plan.borrow().0 != catalog.epoch {
-        let planned = PlannedText::again(
-            &session.worker,
-            &session.client,
-            &statement.text,
-            &statement.lexed,
-        );
+        let planned = PlannedText::again(worker, client, &statement.text, &statement.lexed);
         *statement.plan.borrow_mut() = (planned.catalog.epoch, planned.plan);
     }
     statement.plan.borrow().1.clone()

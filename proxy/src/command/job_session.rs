@@ -51,44 +51,45 @@ async fn attempt(worker: Rc<Worker>, lease: JobLease, job: &Job) -> Result<(), J
         // Neither cancelling nor a partition job needs privileges of the job's user, who may be dropped.
         let mut user = LoginUser::default();
         user.name.clone_from(name);
-        let mut s = open(worker, entry.info.clone(), Arc::new(user), None).await;
+        let mut session = open(worker, entry.info.clone(), Arc::new(user), None).await;
         if lease.state != JobState::Background {
-            return ownership::cancel(&mut s, lease).await;
+            return ownership::cancel(&mut session, lease).await;
         }
-        let done = Box::pin(partitions::resume(&mut s, job)).await;
-        let done = done.map_err(|error| job_error(&s, &error));
-        return end_attempt(&s, lease, done).await;
+        let done = Box::pin(partitions::resume(&mut session, job)).await;
+        let done = done.map_err(|error| job_error(&session.worker, &session.client, &error));
+        return end_attempt(&session.worker, &session.client, lease, done).await;
     }
     let Some(user) = shared.users.find(name, &worker.catalog()) else {
         let why = format!("user {name} does not exist; run the statement again as another user");
         return Err(JobError::Permanent(why));
     };
-    let mut s = open(worker, entry.info.clone(), user, job.database.clone()).await;
+    let mut session = open(worker, entry.info.clone(), user, job.database.clone()).await;
     // The job's session may have activated any of the user's roles.
-    let roles = s
+    let roles = session
         .worker
         .catalog()
         .users
         .get(name)
         .map(|user| user.roles.keys().cloned().collect());
-    s.client.access.set_roles(roles.unwrap_or_default());
-    s.client.access.must_change_password.set(false);
-    s.client.account_epoch = None;
-    s.client.refresh_account(&s.worker).await;
-    let done = resume(&mut s, job).await;
-    end_attempt(&s, lease, done).await
+    session.client.access.set_roles(roles.unwrap_or_default());
+    session.client.access.must_change_password.set(false);
+    session.client.account_epoch = None;
+    session.client.refresh_account(&session.worker).await;
+    let done = resume(&mut session, job).await;
+    end_attempt(&session.worker, &session.client, lease, done).await
 }
 
 /// Ends a job that has failed for good and changed nothing, and records the error of a job that has ended.
 async fn end_attempt(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     lease: JobLease,
     done: Result<(), JobError>,
 ) -> Result<(), JobError> {
-    let shared = &session.worker.shared;
+    let shared = &worker.shared;
     if let Err(error) = &done {
-        if matches!(error, JobError::Permanent(_)) && session.client.ddl.lease.is_some() {
-            ownership::abandon_if_unapplied(&session.worker, lease).await;
+        if matches!(error, JobError::Permanent(_)) && client.ddl.lease.is_some() {
+            ownership::abandon_if_unapplied(worker, lease).await;
         }
         // The job runner no longer waits for a job that has ended.
         if !shared.catalog().jobs.contains_key(&lease.id) {
@@ -114,9 +115,9 @@ async fn open(
         collation: LOGIN_COLLATION,
         trace: None,
     };
-    let mut s = Session::new(worker, io, info, login);
-    s.client.refresh_account(&s.worker).await;
-    s
+    let mut session = Session::new(worker, io, info, login);
+    session.client.refresh_account(&session.worker).await;
+    session
 }
 
 async fn resume(session: &mut Session, job: &Job) -> Result<(), JobError> {
@@ -139,13 +140,13 @@ async fn resume(session: &mut Session, job: &Job) -> Result<(), JobError> {
     let result = done
         .as_ref()
         .map(drop)
-        .map_err(|error| job_error(session, error));
+        .map_err(|error| job_error(&session.worker, &session.client, error));
     let _ = session.end_statement(done).await;
     result
 }
 
-fn job_error(session: &Session, error: &ExecError) -> JobError {
-    if may_succeed_later(&session.worker, &session.client, error) {
+fn job_error(worker: &Worker, client: &ClientState, error: &ExecError) -> JobError {
+    if may_succeed_later(worker, client, error) {
         JobError::Transient(message(error))
     } else {
         JobError::Permanent(message(error))

@@ -96,7 +96,7 @@ async fn run_attempt(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResu
         return Err(DdlError::DdlNotUtf8.into());
     }
     check_syntax(session, ddl, run).await?;
-    let origin = ownership::origin(session, ddl, run, is_repeatable(ddl, run));
+    let origin = ownership::origin(&session.client, ddl, run, is_repeatable(ddl, run));
     session.client.ddl.origin = Some(Box::new(origin));
     session.client.ddl.has_nowait = run.has_word(b"NOWAIT");
     session.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
@@ -260,7 +260,7 @@ async fn run_special(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<E
 }
 
 async fn on_database_shard(session: &mut Session, run: Run<'_>) -> ExecResult {
-    let shard = default_shard(session, run.catalog)?;
+    let shard = default_shard(&session.client, &session.branches, run.catalog)?;
     leased::run(session, shard, None, run).await
 }
 
@@ -268,7 +268,7 @@ async fn on_database_shard(session: &mut Session, run: Run<'_>) -> ExecResult {
 async fn temporary_table(session: &mut Session, table: &CreateTable, run: Run<'_>) -> ExecResult {
     let database = session.client.database.name();
     let names = referenced_tables(run.catalog, database, run.text, &run.lexed.tokens);
-    let owner = default_shard(session, run.catalog)?;
+    let owner = default_shard(&session.client, &session.branches, run.catalog)?;
     Program::new(run.text, &run.lexed.tokens).check_temporary_locks(run.catalog, database)?;
     match names.common_placement() {
         CommonPlacement::NoTables | CommonPlacement::Reference => {}

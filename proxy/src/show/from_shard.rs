@@ -21,6 +21,7 @@ pub(crate) async fn run(
         return Err(ClientError::from(NameError::UnknownShard { shard, shards }).into());
     };
     let mut lease = session.worker.own_lease(id).await?;
-    let set = super::decode_listing(lease.conn()?.show(what).await?)?;
+    let (columns, rows) = lease.conn()?.show(what).await?;
+    let set = super::decode_listing(columns, rows)?;
     Ok(send_result(session, &set, run))
 }

@@ -76,7 +76,7 @@ async fn global_status(
     run: Run<'_>,
     missing: &mut Diagnostics,
 ) -> Result<StatusVariables, ExecError> {
-    let first = default_shard(session, run.catalog)?;
+    let first = default_shard(&session.client, &session.branches, run.catalog)?;
     let mut all = query_shard(&session.worker, &session.client, first, like).await?;
     if run.catalog.shards.len() > 1 {
         // Hide the binlog position: a dump would record one shard's as that of the whole cluster.

@@ -108,5 +108,6 @@ pub(super) async fn query_listing(
     let listed = leased::ask(session, shard, async |conn| {
         leased::result_of(conn, text.as_bytes()).await
     });
-    super::decode_listing(listed.await?)
+    let (columns, rows) = listed.await?;
+    super::decode_listing(columns, rows)
 }

@@ -177,7 +177,7 @@ pub(super) async fn shard_with_variables(
     let shard = match pinned {
         // Variables assigned inside a statement exist only on that connection.
         Some(branch) => branch.shard,
-        None => default_shard(session, run.catalog)?,
+        None => default_shard(&session.client, &session.branches, run.catalog)?,
     };
     session
         .acquire_to_read(shard, UserVariables::Needed)

@@ -4,6 +4,7 @@ use crate::exec::Run;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Outcome, Session, setting_checks};
 use crate::show;
+use crate::worker::Worker;
 use errors::{ReadError, sqlstate_of};
 use shard::commands::variable_literals::is_null_literal;
 use sql::diagnostics::{ConditionItem, ConditionNumber, GetDiagnostics, StatementItem};
@@ -27,7 +28,7 @@ pub(super) async fn run(
         }
         GetDiagnostics::Condition(number, items) => {
             show::diagnostics::refetch_warnings(session).await?;
-            match values_of(session, number, items)? {
+            match values_of(&session.worker, &session.client, number, items)? {
                 Some(values) => {
                     setting_checks::store_settings(&session.worker, &mut session.client, &values)?
                 }
@@ -66,14 +67,15 @@ fn statement_item(client: &ClientState, item: StatementItem) -> String {
 
 /// Returns the assignments for a condition's items; `None` if there is no condition with this number.
 fn values_of(
-    session: &Session,
+    worker: &Worker,
+    client: &ClientState,
     number: &ConditionNumber,
     items: &[(String, ConditionItem)],
 ) -> Result<Option<Vec<(String, String)>>, ExecError> {
-    let last = &session.client.last.diagnostics;
+    let last = &client.last.diagnostics;
     let index = match number {
         ConditionNumber::Literal(n) => Some(*n),
-        ConditionNumber::Variable(name) => number_in(&session.client, name)?,
+        ConditionNumber::Variable(name) => number_in(client, name)?,
     };
     let index = index.and_then(|n| usize::try_from(n).ok()?.checked_sub(1));
     let Some(index) = index.filter(|i| *i < last.count()) else {
@@ -88,7 +90,7 @@ fn values_of(
             ConditionItem::Code => unsigned(code),
             ConditionItem::Text => string(text),
             ConditionItem::SqlState => {
-                let mariadb = session.worker.flavor.get().mariadb;
+                let mariadb = worker.flavor.get().mariadb;
                 let known = code.parse().ok().and_then(|c| sqlstate_of(c, mariadb));
                 let state = last.error_state(index).or(known);
                 string(state.ok_or(ReadError::GetDiagnostics)?)

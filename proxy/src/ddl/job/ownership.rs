@@ -23,16 +23,21 @@ use tokio::task::JoinHandle;
 
 /// Describes a statement and its session for the jobs that it starts. `is_repeatable` is false if repeating
 /// the statement after a takeover could discard what applications have written in the meantime.
-pub(crate) fn origin(session: &Session, ddl: &Ddl, run: Run<'_>, is_repeatable: bool) -> JobOrigin {
-    let mut settings = session.client.settings.plain.values().clone();
+pub(crate) fn origin(
+    client: &ClientState,
+    ddl: &Ddl,
+    run: Run<'_>,
+    is_repeatable: bool,
+) -> JobOrigin {
+    let mut settings = client.settings.plain.values().clone();
     // ADD COLUMN ... DEFAULT NOW() must write the same time on the remaining shards.
-    settings.extend(common_time(&session.client).map(|time| ("timestamp".to_string(), time)));
+    settings.extend(common_time(client).map(|time| ("timestamp".to_string(), time)));
     // A query may depend on user variables and temporary tables, and its sources keep changing.
     let has_query = matches!(ddl, Ddl::CreateTable(t) if t.query.is_some());
     let is_stored_program = matches!(ddl, Ddl::Routine(_));
     let needs_session = has_query || (run.plan.flags.reads_user_variables && !is_stored_program);
     JobOrigin {
-        user: session.client.user.key.clone(),
+        user: client.user.key.clone(),
         statement: (!needs_session).then(|| String::from_utf8_lossy(run.text).into_owned()),
         settings,
         is_automatic: !needs_session && is_repeatable,

@@ -170,7 +170,14 @@ fn locate_table(
     let found = executor.table(name);
     let (shards, is_sharded) = match found {
         Ok((_, table)) => (executor.shards_of(&table), table.sharding().is_some()),
-        Err(_) => (vec![default_shard(session, run.catalog)?], false),
+        Err(_) => (
+            vec![default_shard(
+                &session.client,
+                &session.branches,
+                run.catalog,
+            )?],
+            false,
+        ),
     };
     Ok(TableResult {
         shards,

@@ -140,7 +140,7 @@ pub(super) fn connected_shard(session: &Session, catalog: &Catalog) -> Result<Sh
         None => Ok(or_any_available(
             session,
             catalog,
-            default_shard(session, catalog)?,
+            default_shard(&session.client, &session.branches, catalog)?,
         )),
     }
 }

@@ -89,7 +89,7 @@ async fn columns_of(
     table: &TableName,
     run: Run<'_>,
 ) -> Result<Vec<(String, ColumnKind)>, ExecError> {
-    let shard = default_shard(session, run.catalog)?;
+    let shard = default_shard(&session.client, &session.branches, run.catalog)?;
     let querying = async {
         let mut lease = session.worker.own_lease(shard).await?;
         lease.conn()?.column_definitions(&table.quoted()).await

@@ -111,7 +111,11 @@ fn shards_of(
             run.catalog.shards_with(Capability::NativeSql)
         }
         // A temporary table, or a missing table that the server will report.
-        None => vec![default_shard(session, run.catalog)?],
+        None => vec![default_shard(
+            &session.client,
+            &session.branches,
+            run.catalog,
+        )?],
     })
 }
 

@@ -70,7 +70,7 @@ pub(super) async fn run(
             Ok::<_, ExecError>(Some(progress))
         };
         let result = steps
-            .wait(worker, &session.io, &*client.info, thread, work)
+            .wait(worker, &session.io, &client.info, thread, work)
             .await;
         drop(sources);
         match session.branches.after_steps(client, result).await? {
