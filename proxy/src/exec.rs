@@ -30,6 +30,7 @@ use router::plan::select::strategy::PlanChoice;
 use router::{QueryPlan, RouteContext, SessionFacts};
 use shard::prepared::ONCE;
 use sql::Lexed;
+use sql::cursor::Cursor;
 use std::rc::Rc;
 use std::sync::Arc;
 use wire::resultset::RowFormat;
@@ -69,6 +70,11 @@ impl<'a> Run<'a> {
             plan,
             catalog,
         }
+    }
+
+    /// Returns a cursor at the statement's first token, under the session's SQL mode.
+    pub(crate) fn cursor(&self, client: &ClientState) -> Cursor<'a> {
+        Cursor::new(self.text, &self.lexed.tokens, client.settings.mode)
     }
 
     /// Returns the same execution with other parameters.

@@ -175,6 +175,16 @@ impl Session {
         Lexed::new(text, self.client.settings.mode, flavor).map_err(Refusal::syntax)
     }
 
+    /// See [`Branches::acquire`].
+    pub(crate) fn acquire(
+        &mut self,
+        shard: ShardId,
+        user_variables: UserVariables,
+    ) -> impl Future<Output = Result<&mut branch::Branch, ExecError>> {
+        self.branches
+            .acquire(&self.worker, &self.client, shard, user_variables)
+    }
+
     /// See [`Branches::acquire_to_read`].
     pub(crate) async fn acquire_to_read(
         &mut self,

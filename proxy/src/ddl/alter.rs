@@ -25,7 +25,6 @@ use router::plan::ddl::alter::check_alter;
 use router::plan::ddl::method::AlterMethod;
 use router::plan::ddl::steps::JobStep;
 use sql::ObjectName;
-use sql::cursor::Cursor;
 use sql::ddl::{AlterAction, AlterClauses};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -118,7 +117,7 @@ impl DdlExecutor<'_> {
         actions: &[AlterAction],
         run: Run<'_>,
     ) -> Result<(), ExecError> {
-        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let cursor = run.cursor(self.client);
         let clauses = AlterClauses::of(cursor).unwrap_or_default();
         let mut request = AlterRequest {
             table: entry,

@@ -26,7 +26,6 @@ use router::analyze::program::Program;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::analyze::unknown_call::stored_calls;
 use router::plan::Pin;
-use sql::cursor::Cursor;
 use sql::ddl::{CreateTable, Ddl};
 use sql::shard_by::PartitionAction;
 use sql::splice::Splices;
@@ -34,7 +33,7 @@ use tokio::time::Instant;
 
 /// Runs a DDL statement once no other session is running DDL on its objects.
 pub(crate) async fn run(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
-    let cursor = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
+    let cursor = run.cursor(&session.client);
     let Some(seconds) = sql::ddl::lock_wait_seconds(cursor) else {
         return run_with_retries(session, ddl, run).await;
     };
@@ -206,7 +205,7 @@ async fn check_syntax(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<
     let Some(shard) = session.branches.iter().find(|b| b.open).map(|b| b.shard) else {
         return Ok(());
     };
-    let cursor = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
+    let cursor = run.cursor(&session.client);
     if PartitionAction::parse(cursor)
         .is_some_and(|parsed| parsed.is_ok_and(|a| a.is_only_for_rules()))
     {
@@ -222,12 +221,7 @@ async fn check_syntax(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Result<
         _ => {}
     }
     let text = splices.apply(run.text);
-    let branch = session.branches.acquire(
-        &session.worker,
-        &session.client,
-        shard,
-        UserVariables::Unused,
-    );
+    let branch = session.acquire(shard, UserVariables::Unused);
     let conn = branch.await?.conn()?;
     match conn.prepare(&text).await? {
         Ok(prepared) => conn.queue_close(prepared.id),

@@ -15,7 +15,6 @@ use schema::partition::plan::{PartitionPlan, PartitionPlanner, affected_rows, un
 use schema::partition::{interval, rows};
 use schema::rule_clause::rule_of;
 use sql::ObjectName;
-use sql::cursor::Cursor;
 use sql::shard_by::{ClauseError, IntervalOption, PartitionAction};
 use std::sync::Arc;
 
@@ -27,7 +26,7 @@ impl DdlExecutor<'_> {
         table: &ObjectName,
         run: Run<'_>,
     ) -> Result<bool, ExecError> {
-        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let cursor = run.cursor(self.client);
         let Some(parsed) = PartitionAction::parse(cursor) else {
             return Ok(false);
         };

@@ -6,6 +6,7 @@ use super::exec_error::ExecError;
 use crate::metrics::count;
 use crate::registry::{Kill, SessionInfo};
 use crate::worker::Worker;
+use crate::worker::lock_waits::try_kill_query;
 use errors::SessionError;
 use pin_project_lite::pin_project;
 use shard::{Lease, Login};
@@ -104,9 +105,7 @@ pub(crate) async fn cancellable_with_grace<T>(
 /// Kills a statement on its shard in the background.
 pub(crate) fn spawn_kill(login: Login, thread_id: u32) {
     tokio::task::spawn_local(async move {
-        if let Err(error) = shard::kill_query(&login, thread_id).await {
-            tracing::debug!(%error, "KILL QUERY did not reach the shard");
-        }
+        try_kill_query(&login, thread_id).await;
     });
 }
 
@@ -215,11 +214,7 @@ impl StatementCanceller {
         }
         loop {
             // Repeat, because the first KILL may arrive before the statement has started.
-            let mut kill = pin!(async {
-                if let Err(error) = shard::kill_query(&self.login, self.thread_id).await {
-                    tracing::debug!(%error, "KILL QUERY did not reach the shard");
-                }
-            });
+            let mut kill = pin!(try_kill_query(&self.login, self.thread_id));
             tokio::select! {
                 biased;
                 done = &mut work => {

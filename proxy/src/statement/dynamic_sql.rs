@@ -19,7 +19,6 @@ use errors::PrepareError;
 use router::parse::tokens::is_word;
 use router::{Plan, PlannedStatement, Refusal, Target};
 use shard::ServerConn;
-use sql::cursor::Cursor;
 use sql::ident::spelling_of;
 use sql::user_variable::canonical_name;
 use sql::{Lexed, TokenKind};
@@ -40,7 +39,7 @@ async fn text_of(
     if let Some(text) = literal {
         return Ok(text.to_string());
     }
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
+    let mut c = run.cursor(&session.client);
     let is_immediate = c.eat_all(&["EXECUTE", "IMMEDIATE"]);
     let is_prepare = !is_immediate && c.eat("PREPARE") && c.name().is_some() && c.eat("FROM");
     let variable = c.next().filter(|t| t.kind == TokenKind::UserVar);
@@ -94,15 +93,7 @@ pub(super) async fn prepare(
     let Some(shard) = fixed.filter(|_| !planned.flags.uses_session_values()) else {
         return emulated_prepare::store(session, name, text, run).await;
     };
-    let branch = session
-        .branches
-        .acquire(
-            &session.worker,
-            &session.client,
-            shard,
-            UserVariables::Needed,
-        )
-        .await?;
+    let branch = session.acquire(shard, UserVariables::Needed).await?;
     branch.pins.sql_prepare = true;
     branch.prepared_names.push(name.clone());
     let epoch = run.catalog.epoch;

@@ -205,11 +205,16 @@ impl LockWaits {
     }
 }
 
+/// Sends KILL QUERY, and only logs a failure.
+pub(crate) async fn try_kill_query(login: &Login, thread_id: u32) {
+    if let Err(error) = shard::kill_query(login, thread_id).await {
+        tracing::debug!(%error, "KILL QUERY did not reach the shard");
+    }
+}
+
 fn spawn_kill(login: Login, thread_id: u32) -> JoinHandle<()> {
     tokio::task::spawn_local(async move {
-        if let Err(error) = shard::kill_query(&login, thread_id).await {
-            tracing::debug!(%error, "KILL QUERY did not reach the shard");
-        }
+        try_kill_query(&login, thread_id).await;
     })
 }
 

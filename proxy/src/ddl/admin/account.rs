@@ -15,7 +15,6 @@ use errors::{LoginError, PrivilegeError};
 use router::plan::accounts::{AccountPlan, AccountSession, chosen_roles};
 use sql::ObjectName;
 use sql::account::{AccountStatement, RoleChoice, Secret};
-use sql::cursor::Cursor;
 use wire::password::PASSWORD_BYTES_MAX;
 
 /// Commits the open transaction, then executes an account management statement.
@@ -127,7 +126,7 @@ pub(crate) async fn revoke_on_dropped_routine(
     name: &ObjectName,
     run: Run<'_>,
 ) {
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, session.client.settings.mode);
+    let mut c = run.cursor(&session.client);
     let kind = match c
         .eat("DROP")
         .then(|| c.eat_one(&["PROCEDURE", "FUNCTION"]))

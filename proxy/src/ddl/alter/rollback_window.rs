@@ -11,7 +11,6 @@ use catalog::reshard::{Goal, ReshardStep};
 use catalog::{Catalog, Command, JobId, Reshard};
 use errors::{Cause, MetadataError};
 use meta_client::Precondition;
-use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use tokio::time::timeout;
 
@@ -56,7 +55,7 @@ pub(crate) async fn close_if_blocking(
 
 /// FORCE is a reserved word and has no other meaning in ALTER TABLE.
 fn has_force_option(client: &ClientState, run: Run<'_>) -> bool {
-    let c = Cursor::new(run.text, &run.lexed.tokens, client.settings.mode);
+    let c = run.cursor(client);
     (0..run.lexed.tokens.len()).any(|n| c.is_word_at(n, "FORCE"))
 }
 

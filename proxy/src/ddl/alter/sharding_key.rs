@@ -96,10 +96,7 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
     ) -> Result<(ShownColumn, ShownColumn), ShardError> {
         // SQL from the client runs only with the user's own privileges.
-        let login = match self.statement_login(shard) {
-            Some(login) => login?,
-            None => self.worker.pool(shard)?.login.clone(),
-        };
+        let login = self.dedicated_login(shard)?;
         let fresh = self.worker.fresh.clone();
         let mut conn = ServerConn::connect(&login, self.client.class, fresh, 1).await?;
         let action = excerpt(run.text, &run.lexed.tokens, tokens);

@@ -13,7 +13,6 @@ use errors::number::{
 };
 use schema::global_index::alter::{Alteration, added_keys, unenforceable_keys};
 use shard::commands::ddl_validation::RedefinedColumn;
-use sql::cursor::Cursor;
 use sql::ddl::AlterAction;
 
 /// Codes for a syntax error and an unknown character set, collation or type.
@@ -30,7 +29,7 @@ impl DdlExecutor<'_> {
         actions: &'a [AlterAction],
         run: Run<'a>,
     ) -> Alteration<'a> {
-        let statement = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let statement = run.cursor(self.client);
         Alteration { actions, statement }
     }
 

@@ -13,7 +13,6 @@ use meta_client::{MetaError, Precondition};
 use rebalance::ddl::views::refresh_views;
 use schema::{definition_update, is_current};
 use sql::ObjectName;
-use sql::cursor::Cursor;
 use std::sync::Arc;
 
 /// The maximum number of attempts while other sessions change the same tables.
@@ -42,7 +41,7 @@ impl DdlExecutor<'_> {
         let catalog = self.worker.catalog();
         let tables = catalog.tables.values().filter(has);
         let mut out: Vec<_> = tables.map(|t| t.name.clone()).collect();
-        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let cursor = run.cursor(self.client);
         let head = sql::ddl::trigger(cursor);
         out.extend(head.map(|h| TableName {
             // A trigger and its table are in the same database.

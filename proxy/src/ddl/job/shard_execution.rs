@@ -117,10 +117,7 @@ impl DdlExecutor<'_> {
         &self,
         shard: ShardId,
     ) -> Result<ServerConn, ShardError> {
-        let login = match self.management_login(shard) {
-            Some(manager) => manager,
-            None => self.worker.pool(shard)?.login.clone(),
-        };
+        let login = self.privileged_login(shard)?;
         let mut conn = ServerConn::connect(&login, ConnClass::default(), Rc::default(), 1).await?;
         conn.assign_to(&login, self.client.info.id);
         let wait_s = u32::try_from(self.lock_wait_timeout().as_secs()).unwrap_or(u32::MAX);
@@ -199,15 +196,20 @@ impl DdlExecutor<'_> {
         }
     }
 
+    /// The login of the management account, or of the shard's only account.
+    fn privileged_login(&self, shard: ShardId) -> Result<Login, ShardError> {
+        match self.management_login(shard) {
+            Some(manager) => Ok(manager),
+            None => Ok(self.worker.pool(shard)?.login.clone()),
+        }
+    }
+
     /// Connects with the management account, or with the shard's only account.
     pub(crate) async fn connect_privileged(
         &self,
         shard: ShardId,
     ) -> Result<ServerConn, ShardError> {
-        let login = match self.management_login(shard) {
-            Some(manager) => manager,
-            None => self.worker.pool(shard)?.login.clone(),
-        };
+        let login = self.privileged_login(shard)?;
         let mut conn =
             ServerConn::connect(&login, self.client.class, self.worker.fresh.clone(), 1).await?;
         conn.assign_to(&login, self.client.info.id);

@@ -60,7 +60,7 @@ impl DdlExecutor<'_> {
         &self,
         run: Run<'_>,
     ) -> Result<Option<(Definer, Vec<u8>)>, ExecError> {
-        let mut cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let mut cursor = run.cursor(self.client);
         let Some(clause) = find_definer_clause(&mut cursor) else {
             return Ok(None);
         };
@@ -86,7 +86,7 @@ impl DdlExecutor<'_> {
 
     /// Returns true if the server only stores the object that this statement defines.
     pub(crate) fn is_only_stored(&self, run: Run<'_>) -> bool {
-        let mut c = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let mut c = run.cursor(self.client);
         if find_definer_clause(&mut c).is_none() {
             return false;
         }
@@ -104,7 +104,7 @@ impl DdlExecutor<'_> {
         name: &ObjectName,
         run: Run<'_>,
     ) -> Result<Option<String>, ExecError> {
-        let mut c = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let mut c = run.cursor(self.client);
         if !c.eat_all(&["DROP", "TRIGGER"]) {
             return Ok(None);
         }

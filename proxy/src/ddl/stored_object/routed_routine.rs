@@ -64,7 +64,7 @@ pub(super) async fn run(
     let mut executor = DdlExecutor::of(session);
     let shards = executor.worker.shared.directory.clone();
     let _lock = lock(&shards, run.catalog).await?;
-    let start = Cursor::new(run.text, &run.lexed.tokens, executor.client.settings.mode);
+    let start = run.cursor(executor.client);
     let known = executor.worker.catalog().routines.get(id).cloned();
     let keeps_existing = start.is_word("CREATE") && !start.is_word_at(1, "OR");
     let (ok, mut warnings) = if keeps_existing && known.is_some_and(|r| r.definition.is_some()) {

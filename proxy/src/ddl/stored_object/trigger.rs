@@ -15,7 +15,6 @@ use router::plan::ddl::check::check_routine;
 use router::plan::ddl::text::SchemaObject;
 use router::plan::engine_limits::TableFeature;
 use schema::{global_index, side_effects};
-use sql::cursor::Cursor;
 use sql::ddl::TriggerHead;
 use sql::ident::quote_qualified;
 use sql::{NonAscii, ObjectName};
@@ -37,7 +36,7 @@ pub(crate) async fn run(
     run: Run<'_>,
 ) -> Option<ExecResult> {
     let executor = DdlExecutor::of(session);
-    let cursor = Cursor::new(run.text, &run.lexed.tokens, executor.client.settings.mode);
+    let cursor = run.cursor(executor.client);
     let head = sql::ddl::trigger(cursor);
     let drops = executor.drop_trigger_sql(name, run).ok().flatten();
     let mut tables = executor.tables_of_trigger(name, run);

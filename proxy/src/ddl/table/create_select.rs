@@ -240,12 +240,7 @@ async fn create_and_fill_temporary(
     let create_sql = String::from_utf8_lossy(run.text);
     let (definition, columns) = definition_of(session, parts, &create_sql, run).await?;
     let table = parts.name.quoted();
-    let acquired = session.branches.acquire(
-        &session.worker,
-        &session.client,
-        owner,
-        UserVariables::Unused,
-    );
+    let acquired = session.acquire(owner, UserVariables::Unused);
     let branch = acquired.await?;
     let conn = branch.conn()?;
     conn.create_temporary_table(&table, &definition).await?;
@@ -341,24 +336,12 @@ pub(crate) async fn create_pending(
     run: Run<'_>,
 ) -> Result<PendingTable, ExecError> {
     let statement = run.text;
-    with_plan(
-        session,
-        text.as_bytes(),
-        run,
-        async |session, run| match &run.plan.plan {
-            Plan::Ddl(d) => {
-                let Ddl::CreateTable(t) = &d.ddl else {
-                    return Err(Refusal::syntax("expected CREATE TABLE").into());
-                };
-                session
-                    .client
-                    .authorize(run.catalog, &run.plan.privileges)?;
-                Box::pin(DdlExecutor::of(session).start_pending_table(t, statement, run)).await
-            }
-            Plan::Refuse(r) => Err(r.clone().into()),
-            _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
-        },
-    )
+    with_plan(session, text, run, async |session, ddl, run| {
+        let Ddl::CreateTable(table) = ddl else {
+            return Err(Refusal::syntax("expected CREATE TABLE").into());
+        };
+        Box::pin(DdlExecutor::of(session).start_pending_table(table, statement, run)).await
+    })
     .await
 }
 
@@ -368,35 +351,36 @@ pub(crate) async fn create(
     text: &str,
     run: Run<'_>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
-    with_plan(
-        session,
-        text.as_bytes(),
-        run,
-        async |session, run| match &run.plan.plan {
-            Plan::Ddl(d) => {
-                session
-                    .client
-                    .authorize(run.catalog, &run.plan.privileges)?;
-                let mut executor = DdlExecutor::of(session);
-                executor.run(&d.ddl, run).await?;
-                Ok((executor.ok, executor.notes))
-            }
-            Plan::Refuse(r) => Err(r.clone().into()),
-            _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
-        },
-    )
+    with_plan(session, text, run, async |session, ddl, run| {
+        let mut executor = DdlExecutor::of(session);
+        executor.run(ddl, run).await?;
+        Ok((executor.ok, executor.notes))
+    })
     .await
 }
 
-/// Plans `text` and runs `work` with it in place of the client's statement.
+/// Plans and authorizes the DDL in `text`, and runs `work` with it in place of the client's statement.
 async fn with_plan<T>(
     session: &mut Session,
-    text: &[u8],
+    text: &str,
     run: Run<'_>,
-    work: impl AsyncFnOnce(&mut Session, Run<'_>) -> Result<T, ExecError>,
+    work: impl AsyncFnOnce(&mut Session, &Ddl, Run<'_>) -> Result<T, ExecError>,
 ) -> Result<T, ExecError> {
-    let planned = PlannedText::current(session, text)?;
-    let done = work(session, planned.in_place_of(run)).await;
+    let planned = PlannedText::current(session, text.as_bytes())?;
+    let inner = planned.in_place_of(run);
+    let done = async {
+        match &inner.plan.plan {
+            Plan::Ddl(plan) => {
+                session
+                    .client
+                    .authorize(inner.catalog, &inner.plan.privileges)?;
+                work(session, &plan.ddl, inner).await
+            }
+            Plan::Refuse(refusal) => Err(refusal.clone().into()),
+            _ => Err(Refusal::syntax("expected CREATE TABLE").into()),
+        }
+    };
+    let done: Result<T, ExecError> = done.await;
     // Attribute the work to the statement that the client sent.
     session.client.set_plan(run.plan);
     done

@@ -19,7 +19,6 @@ use catalog::{ShardId, TableName};
 use router::plan::ddl::check::check_definition;
 use router::plan::ddl::text::NewTable;
 use sql::Op;
-use sql::cursor::Cursor;
 use sql::ddl::CreateTable;
 use sql::ident::{quote_names, quote_qualified};
 use wire::reply::OkPacket;
@@ -84,7 +83,7 @@ pub(crate) async fn run(
 
 /// Returns the text that follows the name of the new table.
 fn behind_name<'t>(client: &ClientState, run: Run<'t>) -> Option<&'t str> {
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, client.settings.mode);
+    let mut c = run.cursor(client);
     while !c.eat("TABLE") {
         c.next()?;
     }

@@ -14,7 +14,6 @@ use router::plan::ddl::steps::{self, JobStep};
 use router::plan::ddl::text::SchemaObject;
 use schema::dependents::TableDistribution;
 use sql::ObjectName;
-use sql::cursor::Cursor;
 use sql::shard_by::ShardBy;
 
 /// Orders tables so that each is dropped after the tables whose triggers use it. A DROP can stop midway, and
@@ -260,7 +259,7 @@ impl DdlExecutor<'_> {
             }
         }
         // With NOWAIT, the proxy must not wait for locks either.
-        let statement = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let statement = run.cursor(self.client);
         if !sql::ddl::has_nowait(statement) && !tables.is_empty() {
             self.lock_for_job(&job, &tables, &step.shards, DdlConnection::Separate)
                 .await?;

@@ -118,7 +118,7 @@ impl DdlExecutor<'_> {
         run: Run<'_>,
         plan: impl Fn(&KeyStatement<'_>) -> Result<KeyPlan, DdlError>,
     ) -> Result<KeyPlan, ExecError> {
-        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let cursor = run.cursor(self.client);
         let catalog = self.worker.catalog();
         let clauses = ConstraintClauses::of(cursor);
         for added in &clauses.added {

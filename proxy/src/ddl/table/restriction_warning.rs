@@ -4,7 +4,6 @@ use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
 use crate::exec::Run;
 use catalog::{ShardId, TableName};
-use sql::cursor::Cursor;
 use sql::ddl::Ddl;
 use txn::TransactionMode;
 use txn::restricted_tables::{announcement, is_candidate, logging_shard};
@@ -36,7 +35,7 @@ impl DdlExecutor<'_> {
             return None;
         }
         let shard = logging_shard(&catalog, &table)?;
-        let cursor = Cursor::new(run.text, &run.lexed.tokens, self.client.settings.mode);
+        let cursor = run.cursor(self.client);
         let has_word = |word: &str| (0..cursor.rest().len()).any(|at| cursor.is_word_at(at, word));
         let may_be_temporal = TEMPORAL_KEYWORDS.into_iter().any(has_word);
         let mut why = policy::restriction(&catalog, &table);

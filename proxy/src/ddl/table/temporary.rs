@@ -132,13 +132,7 @@ async fn create_from_temporary(
         // Reading the exact definition needs a temporary table, which a transaction may not allow.
         control::commit_all(session).await?;
         let conn = session
-            .branches
-            .acquire(
-                &session.worker,
-                &session.client,
-                shard,
-                UserVariables::Unused,
-            )
+            .acquire(shard, UserVariables::Unused)
             .await?
             .conn()?;
         definition = schema::exact_definition::definition(conn, &like).await?;

@@ -105,12 +105,7 @@ pub(crate) async fn run_request(
     }
     if let Some(pin) = pin {
         // Pin first, or the connection would be released when the response ends.
-        let acquired = session.branches.acquire(
-            &session.worker,
-            &session.client,
-            shard,
-            UserVariables::Unused,
-        );
+        let acquired = session.acquire(shard, UserVariables::Unused);
         acquired.await?.pins.add(pin);
     }
     let running = session.client.statement.running.as_ref();

@@ -129,12 +129,7 @@ pub(super) async fn table_exists(
         }
         conn.check_readable(&table).await.map(|()| true)
     };
-    let acquiring = session.branches.acquire_to_read(
-        &session.worker,
-        &session.client,
-        owner,
-        UserVariables::Needed,
-    );
+    let acquiring = session.acquire_to_read(owner, UserVariables::Needed);
     acquiring.await?;
     match leased::run_command(session, owner, exists).await {
         Ok(exists) => Ok(exists),

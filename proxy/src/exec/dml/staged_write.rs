@@ -229,12 +229,7 @@ async fn check_read_only(session: &mut Session, route: &StageRoute) -> Result<()
     for table in &route.staged.targets {
         let shard = shard_with(table, route.gather.gather_shard);
         let name = table.name.quoted();
-        let acquired = session.branches.acquire(
-            &session.worker,
-            &session.client,
-            shard,
-            UserVariables::Unused,
-        );
+        let acquired = session.acquire(shard, UserVariables::Unused);
         let conn = acquired.await?.conn()?;
         conn.check_writable(&name).await?;
     }

@@ -21,12 +21,7 @@ pub(crate) async fn run_atomically<T>(
     let done = async {
         if let Some(shard) = session.client.statement.temporary_shard {
             // The first shard needs no XA branch, in which MySQL forbids temporary tables.
-            let acquiring = session.branches.acquire_to_read(
-                &session.worker,
-                &session.client,
-                shard,
-                UserVariables::Unused,
-            );
+            let acquiring = session.acquire_to_read(shard, UserVariables::Unused);
             acquiring.await?;
         }
         writes(session).await

@@ -58,15 +58,7 @@ pub(in crate::exec::dml) async fn insert(
 ) -> Result<u64, ExecError> {
     if let Some(first) = rows.first() {
         // The first shard written coordinates, and may make changes that cannot be undone.
-        session
-            .branches
-            .acquire(
-                &session.worker,
-                &session.client,
-                first.shard,
-                UserVariables::Unused,
-            )
-            .await?;
+        session.acquire(first.shard, UserVariables::Unused).await?;
     }
     let mut deleted = 0;
     for (n, batch) in rows.chunks(BATCH_ROWS).enumerate() {

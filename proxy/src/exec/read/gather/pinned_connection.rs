@@ -30,12 +30,7 @@ pub(super) async fn with_named_locks(
         return Err(ReadError::NamedLock.into());
     }
     let variables = UserVariables::needed_if(statement.plan.flags.reads_user_variables);
-    let branch = session.branches.acquire_to_read(
-        &session.worker,
-        &session.client,
-        route.gather_shard,
-        variables,
-    );
+    let branch = session.acquire_to_read(route.gather_shard, variables);
     branch.await?.pins.named_locks = true;
     run(session, route, statement).await
 }

@@ -4,6 +4,7 @@ use crate::exec::backend::row_streams::Streams;
 use crate::session::ExecError;
 use crate::session::branches::Branches;
 use crate::session::cancellation::spawn_kill;
+use crate::worker::lock_waits::try_kill_query;
 use std::time::Duration;
 
 /// How long draining a result may take before its query is killed. This is longer than a reconnect takes.
@@ -32,9 +33,7 @@ pub(super) async fn drain_all(
         }
         let mut drained = false;
         if keep {
-            if let Err(error) = shard::kill_query(&login, thread_id).await {
-                tracing::debug!(%error, "KILL QUERY did not reach the shard");
-            }
+            try_kill_query(&login, thread_id).await;
             drained = streams.drain(n, branches).await.is_ok();
         } else {
             spawn_kill(login, thread_id);
