@@ -172,7 +172,7 @@ async fn attempt(cx: &JobContext, job: &BackupJob, number: u32) -> Result<(), Ba
         BackupTask::Verify { backup, .. } => {
             maintenance::verify(&repository, backup.as_deref(), &cx.progress).await
         }
-        BackupTask::Delete(name) => maintenance::delete(&repository, name).await,
+        BackupTask::Delete(name) => repository.delete(name).await,
         BackupTask::Schedule(plan) => schedule::run(cx, &repository, &job.destination, plan).await,
     }
 }

@@ -120,11 +120,6 @@ pub async fn check_deletable(
     ))
 }
 
-/// Deletes a backup.
-pub async fn delete(repository: &Repository, name: &str) -> Result<(), BackupError> {
-    repository.delete(name).await
-}
-
 /// Deletes the scheduled backups and the parts of the archive that no retained restore point needs.
 pub(crate) async fn expire(
     repository: &Repository,

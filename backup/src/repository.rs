@@ -432,7 +432,7 @@ impl Repository {
     }
 
     /// Deletes a manifest, and then its files.
-    pub(crate) async fn delete(&self, name: &str) -> Result<(), BackupError> {
+    pub async fn delete(&self, name: &str) -> Result<(), BackupError> {
         let files = self
             .list(&format!("{DATA}/{name}"))
             .await?

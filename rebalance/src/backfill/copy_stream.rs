@@ -23,7 +23,7 @@ use crate::catch_up::change_queue::{ChangeBatch, ChangeQueue, ChangedKeys};
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::{ChangedRows, Literal};
 use crate::model::row_placement::RowPlacer;
-use crate::model::table_names::{Layout, quoted};
+use crate::model::table_names::Layout;
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::primaries::Primaries;
 use catalog::{Capability, ShardId, TableName};
@@ -32,6 +32,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
+use tokio::sync::MutexGuard;
 
 /// Rows per chunk.
 pub(crate) const CHUNK_ROWS: u32 = 5_000;
@@ -111,7 +112,7 @@ impl SharedState {
         } else {
             &table.name
         };
-        quoted(name)
+        name.quoted()
     }
 }
 
@@ -165,6 +166,20 @@ pub(crate) fn mismatches_of(streams: &StreamStates) -> impl Iterator<Item = Mism
     streams
         .values()
         .flat_map(|stream| stream.mismatches.borrow().clone())
+}
+
+/// Waits for the current step of each stream. No further one starts until the guards are dropped.
+pub(crate) async fn pause_streams(streams: &StreamStates) -> Vec<MutexGuard<'_, ()>> {
+    let mut guards = Vec::new();
+    for stream in streams.values() {
+        guards.push(stream.step_lock.lock().await);
+    }
+    guards
+}
+
+/// Fails if a stream has failed.
+pub(crate) fn check_streams(streams: &StreamStates) -> Result<(), ReshardError> {
+    streams.values().try_for_each(|stream| stream.check())
 }
 
 /// Copies the rows of one source shard.

@@ -40,25 +40,36 @@ async fn rows_of(
     rows.converted(conn).await
 }
 
-/// Returns the row count and the XOR of the row fingerprints.
-async fn checksum(
+/// A row count and the XOR of the row fingerprints.
+pub(crate) type Checksum = (u64, u64);
+
+/// Returns the checksum of the rows of a FROM clause.
+pub(crate) async fn checksum(
+    conn: &mut ServerConn,
+    table: &MovingTable,
+    from: &str,
+) -> Result<Checksum, ReshardError> {
+    let print = &table.fingerprint;
+    let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {from}");
+    let result = conn.run(&sql).await?.text_rows()?;
+    let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
+    let both = number(0).zip(number(1));
+    Ok(both.ok_or(wire::Malformed("a checksum"))?)
+}
+
+/// Returns the checksum of the matching rows of `copy`, a quoted table name, on all `shards`.
+async fn total_checksum(
     conns: &mut ShardConns,
     table: &MovingTable,
     shards: &[ShardId],
     copy: &str,
     rows: &str,
-) -> Result<(u64, u64), ReshardError> {
-    let print = &table.fingerprint;
+) -> Result<Checksum, ReshardError> {
     let mut sum = (0, 0);
     for shard in shards {
         let conn = conns.on(*shard).await?;
         let from = rows_of(conn, table, copy, rows).await?;
-        let sql = format!("SELECT COUNT(*), BIT_XOR({print}) FROM {from}");
-        let result = conn.run(&sql).await?.text_rows()?;
-        let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
-        let (count, prints) = number(0)
-            .zip(number(1))
-            .ok_or(wire::Malformed("a checksum"))?;
+        let (count, prints) = checksum(conn, table, &from).await?;
         sum = (sum.0 + count, sum.1 ^ prints);
     }
     Ok(sum)
@@ -122,8 +133,8 @@ pub(crate) async fn find_mismatches(
     };
     let expected = table.verified_rows(rows);
     for (sources, targets) in pairs {
-        let old = checksum(conns, table, sources, serving, &expected).await?;
-        if old == checksum(conns, table, targets, &next, rows).await? {
+        let old = total_checksum(conns, table, sources, serving, &expected).await?;
+        if old == total_checksum(conns, table, targets, &next, rows).await? {
             continue;
         }
         let old = fingerprints(conns, table, sources, serving, &expected).await?;

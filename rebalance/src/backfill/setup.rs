@@ -54,7 +54,7 @@ pub(crate) async fn prepare(
     if plan.serving == Layout::New {
         return Ok(None);
     }
-    let catalog = servers.meta.watch().borrow().clone();
+    let catalog = servers.catalog();
     triggers::create_definers(servers, &catalog, plan).await?;
     create_shadow_tables(servers, plan).await?;
     let mut out = CatchUpStart::default();

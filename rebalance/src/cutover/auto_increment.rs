@@ -2,7 +2,7 @@
 
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::{MOVE_DATABASE, quoted};
+use crate::model::table_names::MOVE_DATABASE;
 use catalog::{Capability, ShardId, TableName};
 use shard::{EngineCommand, ServerConn};
 use sql::literal::quote_string;
@@ -58,7 +58,7 @@ pub(crate) async fn raise(
         let next = left.get(&table.away).copied().unwrap_or(0);
         // Some servers report no counter for an empty table.
         if known.get(&table.shadow).copied().unwrap_or(0) < next {
-            let copy = quoted(&table.shadow);
+            let copy = table.shadow.quoted();
             conn.run(&format!("ALTER TABLE {copy} AUTO_INCREMENT = {next}"))
                 .await?;
         }

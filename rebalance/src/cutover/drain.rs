@@ -17,7 +17,7 @@ pub(crate) async fn wait_for_epoch(
     epoch: u64,
     until: Instant,
 ) -> Result<(), ReshardError> {
-    let catalog = servers.meta.watch().borrow().clone();
+    let catalog = servers.catalog();
     tables.extend(Views::of(&catalog).over(&tables));
     let left = until.saturating_duration_since(Instant::now());
     let wanted = BarrierTarget {

@@ -4,7 +4,7 @@
 
 use crate::ReshardError;
 use crate::ddl::foreign_keys;
-use crate::model::table_names::{Layout, quoted};
+use crate::model::table_names::Layout;
 use crate::progress::ProgressReporter;
 use crate::server::connections::{Role, Servers};
 use catalog::record::PlacementRecord;
@@ -67,7 +67,7 @@ pub(crate) async fn rename_on(
             .await?;
     }
     let pairs = copies.iter();
-    let pairs = pairs.map(|(name, copy)| format!("{} TO {}", quoted(copy), quoted(name)));
+    let pairs = pairs.map(|(name, copy)| format!("{} TO {}", copy.quoted(), name.quoted()));
     let pairs = Vec::from_iter(pairs).join(", ");
     conn.run(&format!("RENAME TABLE {pairs}")).await?;
     for (table, _) in waiting {

@@ -6,7 +6,7 @@
 
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::{MOVE_DATABASE, quoted};
+use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::{Placement, ShardId, TableName};
 use schema::insert_fence;
@@ -81,7 +81,11 @@ async fn rename(
     from: &TableName,
     to: &TableName,
 ) -> Result<(), ReshardError> {
-    conn.run(&format!("RENAME TABLE {} TO {}", quoted(from), quoted(to)))
-        .await?;
+    conn.run(&format!(
+        "RENAME TABLE {} TO {}",
+        from.quoted(),
+        to.quoted()
+    ))
+    .await?;
     Ok(())
 }

@@ -9,7 +9,9 @@ pub(crate) mod row_move_cutover;
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::Checkpoint;
-use crate::backfill::copy_stream::{SharedState, StreamState, StreamStates, mismatches_of};
+use crate::backfill::copy_stream::{
+    SharedState, StreamState, StreamStates, mismatches_of, pause_streams,
+};
 use crate::backfill::row_diff::Mismatch;
 use crate::cutover::auto_increment::Counters;
 use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
@@ -19,7 +21,6 @@ use crate::cutover::{auto_increment, undo_capture};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use crate::server::fencing::Fence;
 use crate::server::table_locks::{no_wait, try_lock, wait_briefly};
@@ -327,7 +328,7 @@ impl<'r> Cutover<'r> {
             async move {
                 let now = no_wait(conn);
                 let pairs = pairs.iter();
-                let pairs = pairs.map(|(a, b)| format!("{}{now} TO {}", quoted(a), quoted(b)));
+                let pairs = pairs.map(|(a, b)| format!("{}{now} TO {}", a.quoted(), b.quoted()));
                 let pairs: Vec<_> = pairs.collect();
                 if pairs.is_empty() {
                     return Ok(());
@@ -367,11 +368,7 @@ impl<'r> Cutover<'r> {
     pub(crate) async fn rename_away(&mut self, until: Instant) -> Result<(), ReshardError> {
         let plan = self.plan;
         let shared = self.shared;
-        let streams = self.streams;
-        let mut guards = Vec::new();
-        for stream in streams.values() {
-            guards.push(stream.step_lock.lock().await);
-        }
+        let _paused = pause_streams(self.streams).await;
         let here = |shard| {
             let away = |t| FencedRename::of_serving(t, shard).map_or(t.away.clone(), |f| f.transit);
             outgoing(plan, shard)
@@ -478,11 +475,7 @@ impl<'r> Cutover<'r> {
     pub(crate) async fn rename_in(&mut self, until: Instant) -> Result<(), ReshardError> {
         let servers = self.servers;
         let plan = self.plan;
-        let streams = self.streams;
-        let mut guards = Vec::new();
-        for stream in streams.values() {
-            guards.push(stream.step_lock.lock().await);
-        }
+        let _paused = pause_streams(self.streams).await;
         let here = |shard| {
             let got = incoming(plan, shard, servers.is_external(shard));
             let shadow =
@@ -523,7 +516,7 @@ impl<'r> Cutover<'r> {
         let column = sql::ident::quote_name(column);
         let sql = format!(
             "SELECT COALESCE(MAX({column}), 0) + 1 FROM {}",
-            quoted(&table.name)
+            table.name.quoted()
         );
         let mut next = self.counters.get(&table.away).copied().unwrap_or(0).max(1);
         for shard in &table.targets {

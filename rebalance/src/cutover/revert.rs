@@ -8,7 +8,6 @@ use crate::ddl::views::{refresh_views, set_definitions};
 use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use crate::state_machine::{CutoverName, CutoverRole, ExistingNames, revert_renames};
 use catalog::reshard::ReshardMethod;
@@ -69,11 +68,11 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
             foreign_keys::drop_all(&mut conn, table, &table.name).await?;
         }
         let named = |name: &CutoverName| match name {
-            CutoverName::Own => quoted(&table.name),
+            CutoverName::Own => table.name.quoted(),
             CutoverName::Away => FencedRename::of_serving(table, shard)
-                .map_or(quoted(&table.away), |f| quoted(&f.transit)),
+                .map_or(table.away.quoted(), |f| f.transit.quoted()),
             CutoverName::Shadow => FencedRename::of_shadow(table, shard)
-                .map_or(table.shadow_sql(), |f| quoted(&f.transit)),
+                .map_or(table.shadow_sql(), |f| f.transit.quoted()),
         };
         back.extend(
             pairs

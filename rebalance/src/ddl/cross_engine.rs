@@ -5,10 +5,10 @@
 use crate::ReshardError;
 use crate::ddl::table_definition::exact_definition;
 use crate::model::copy_plan::CopyPlan;
-use crate::model::table_names::{MOVE_DATABASE, quoted};
+use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::external_server::Translation;
-use catalog::{Catalog, JobId, ShardId, Table, TableDefinition, TableName};
+use catalog::{Catalog, ShardId, Table, TableDefinition, TableName};
 use errors::number::{
     ER_BAD_FIELD_ERROR, ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, ER_KEY_COLUMN_DOES_NOT_EXITS,
 };
@@ -41,12 +41,7 @@ pub async fn translate(
     to: ShardId,
     collations: &CollationMap,
 ) -> Result<TranslationResult, ReshardError> {
-    let servers = Servers {
-        shards,
-        meta,
-        job: JobId(0),
-        driver: 0,
-    };
+    let servers = Servers::without_job(meta, shards);
     let name = &table.name;
     let before = &table.definition;
     let mut source = servers.connect(from).await?;
@@ -168,7 +163,7 @@ impl TrialTable {
     }
 
     async fn drop_table(&mut self) -> Result<(), ReshardError> {
-        let sql = format!("DROP TABLE IF EXISTS {}", quoted(&self.name));
+        let sql = format!("DROP TABLE IF EXISTS {}", self.name.quoted());
         Ok(self.conn.run(&sql).await.map(drop)?)
     }
 
@@ -176,7 +171,7 @@ impl TrialTable {
         &mut self,
         create: &str,
     ) -> Result<Result<TableDefinition, ServerRefusal>, ReshardError> {
-        let sql = format!("CREATE TABLE {} {create}", quoted(&self.name));
+        let sql = format!("CREATE TABLE {} {create}", self.name.quoted());
         match self.conn.run(&sql).await {
             Ok(_) => {}
             Err(ShardError::Server { err, .. }) => return Ok(Err((err.code, err.message))),

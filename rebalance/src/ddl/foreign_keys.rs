@@ -6,7 +6,7 @@ use crate::ReshardError;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::foreign_key_rules::StayingChild;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::{MOVE_DATABASE, quoted};
+use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::definition::ForeignKey;
 use catalog::{SameName, TableName};
@@ -42,7 +42,7 @@ pub(crate) async fn sync(
     let changes: Vec<_> = gone.chain(new).collect();
     if !changes.is_empty() {
         // The binlog reader recognizes the job's own statements by this database name.
-        let table = quoted(name);
+        let table = name.quoted();
         let changes = changes.join(", ");
         let sql = format!("ALTER TABLE {table} {changes} /* {MOVE_DATABASE} */");
         match conn.run(&sql).await {
@@ -60,7 +60,7 @@ pub(crate) async fn sync(
 /// rolled back, MySQL 8 keeps them under their new names, and cannot drop them.
 async fn reload_keys(conn: &mut ServerConn, name: &TableName) -> Result<(), ReshardError> {
     let comment = quote_string(&table_comment(conn, name).await?);
-    let table = quoted(name);
+    let table = name.quoted();
     let sql =
         format!("ALTER TABLE {table} ALGORITHM = INPLACE, COMMENT {comment} /* {MOVE_DATABASE} */");
     conn.run(&sql).await?;

@@ -80,8 +80,7 @@ pub(crate) async fn install(
     servers: &Servers,
     moves: &[TableMove],
 ) -> Result<Vec<TableName>, ReshardError> {
-    let current = || servers.meta.watch().borrow().clone();
-    let catalog = current();
+    let catalog = servers.catalog();
     let (sync, _) = search(servers, &catalog, moves).await?;
     let names = sync
         .dependent_routines()
@@ -92,7 +91,7 @@ pub(crate) async fn install(
     }
     // Read the definitions again under the lock.
     let _lock = lock(&servers.shards, &catalog).await?;
-    let catalog = current();
+    let catalog = servers.catalog();
     let (mut sync, obstacles) = search(servers, &catalog, moves).await?;
     if let Some(obstacle) = obstacles.first() {
         return Err(ReshardError::new(obstacle));

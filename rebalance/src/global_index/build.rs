@@ -46,7 +46,7 @@ impl BuildPace {
         let mut retries = Backoff::fixed(THROTTLE_POLL).within(STALL_TIMEOUT);
         loop {
             self.throttle.refresh(&ReshardLimits::default()).await;
-            let catalog = self.servers.meta.watch().borrow().clone();
+            let catalog = self.servers.catalog();
             let mut cutovers = catalog.reshards.values().filter(|r| r.phase.is_buffering());
             let is_cutting_over = cutovers.any(|r| r.moves(&self.table.name));
             let cutover = is_cutting_over.then_some("a cutover is in progress");

@@ -68,7 +68,7 @@ impl IndexJobHandler {
     }
 
     async fn attempt(&self, lease: JobLease, job: Job) -> Result<(), ReshardError> {
-        let catalog = self.servers.meta.watch().borrow().clone();
+        let catalog = self.servers.catalog();
         let done = match (&job.kind, job.objects.first(), lease.state) {
             (JobKind::Index(index), Some(name), JobState::Background) => {
                 let _permit = self.running.acquire().await;

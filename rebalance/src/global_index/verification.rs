@@ -81,7 +81,7 @@ pub async fn verify(
         check.run(scope).await?;
         reports.push(check.report);
     }
-    let now = servers.meta.watch().borrow().clone();
+    let now = servers.catalog();
     let mut read = table.index_tables().chain([table.name.clone()]);
     let mut cutovers = now.reshards.values().filter(|r| r.phase.is_buffering());
     if read.any(|name| catalog.tables.get(&name) != now.tables.get(&name))

@@ -5,7 +5,7 @@ use crate::backfill::checkpoint::Checkpoint;
 use crate::catch_up::change_log;
 use crate::cutover::external_rename;
 use crate::model::copy_plan::CopyPlan;
-use crate::model::table_names::{Layout, quoted};
+use crate::model::table_names::Layout;
 use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, Reshard, ShardId};
 
@@ -54,7 +54,7 @@ async fn clean_up_on(
     for id in ids {
         change_log::stop(&mut conn, job, id).await?;
         for copy in [Layout::Old, Layout::New] {
-            let name = quoted(&copy.name(job, id));
+            let name = copy.name(job, id).quoted();
             conn.run(&format!("DROP TABLE IF EXISTS {name}")).await?;
         }
     }

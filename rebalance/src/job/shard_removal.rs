@@ -8,7 +8,6 @@ use crate::context::JobContext;
 use crate::cutover::attempt::{AttemptOutcome, BufferedTables, run_attempt};
 use crate::cutover::backoff::AttemptSchedule;
 use crate::cutover::drain::{wait_for_claims, wait_for_epoch};
-use crate::model::table_names::quoted;
 use crate::preflight::local_objects::{default_databases, find_local_objects};
 use crate::server::connections::Servers;
 use crate::server::fencing::{Fence, find_unfenceable, require_ended};
@@ -235,7 +234,7 @@ impl LeavingShard {
         self.fence.fence_deregistered(servers).await?;
         let is_view = |t: &TableName| catalog.tables.get(t).is_some_and(|t| t.is_view());
         let tables = tables.iter().filter(|t| !is_view(t));
-        let tables: Vec<_> = tables.map(|t| format!("{} WRITE", quoted(t))).collect();
+        let tables: Vec<_> = tables.map(|t| format!("{} WRITE", t.quoted())).collect();
         if !tables.is_empty() {
             let unused_by = until.min(Instant::now() + transactions_wait);
             self.until_unused(servers, &tables.join(", "), unused_by)

@@ -2,7 +2,9 @@
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::Checkpoint;
-use crate::backfill::copy_stream::{CopyStream, SharedState, StreamStates, mismatches_of};
+use crate::backfill::copy_stream::{
+    CopyStream, SharedState, StreamStates, check_streams, mismatches_of,
+};
 use crate::backfill::rate_limit::rest_time;
 use crate::backfill::row_diff::Mismatch;
 use crate::backfill::setup::prepare;
@@ -164,20 +166,12 @@ impl<'c> Workflow<'c> {
         Ok(())
     }
 
-    fn check(&self) -> Result<(), ReshardError> {
-        let failed = self
-            .streams
-            .values()
-            .find_map(|s| s.failed.borrow().clone());
-        failed.map_or(Ok(()), Err)
-    }
-
     /// Runs until the job changes phase in the catalog or is to end.
     pub(crate) async fn until_next_phase(&mut self) -> Result<(), ReshardError> {
         let mut attempts = AttemptSchedule::new();
         let mut compares_at = Instant::now();
         loop {
-            self.check()?;
+            check_streams(&self.streams)?;
             let Some((_, reshard)) = self.cx.current() else {
                 return Ok(());
             };

@@ -5,7 +5,7 @@ use crate::model::foreign_key_rules::{
 };
 use crate::model::moving_table::{MovingTable, moving_table};
 use crate::model::row_move_plan;
-use crate::model::table_names::{Layout, quoted};
+use crate::model::table_names::Layout;
 use catalog::reshard::{ReshardMethod, TableMove};
 use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
 use router::analyze::views::Views;
@@ -87,7 +87,7 @@ impl CopyPlan {
     /// Builds the `LOCK TABLES` statement for a shard's buffered tables.
     pub(crate) fn locks_on(&self, shard: ShardId) -> Option<String> {
         let all = self.buffered.get(&shard)?.iter();
-        let all: Vec<_> = all.map(|name| format!("{} WRITE", quoted(name))).collect();
+        let all: Vec<_> = all.map(|name| format!("{} WRITE", name.quoted())).collect();
         Some(format!("LOCK TABLES {}", all.join(", ")))
     }
 

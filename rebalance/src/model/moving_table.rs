@@ -6,7 +6,7 @@ use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_gener
 use crate::model::primary_key::PrimaryKey;
 use crate::model::row_conversion::RowConversion;
 use crate::model::row_filter::RowFilter;
-use crate::model::table_names::{Layout, quoted};
+use crate::model::table_names::Layout;
 use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
 use catalog::reshard::TableMove;
@@ -302,6 +302,6 @@ impl MovingTable {
 
     /// Returns the quoted name of the shadow table.
     pub(crate) fn shadow_sql(&self) -> String {
-        quoted(&self.shadow)
+        self.shadow.quoted()
     }
 }

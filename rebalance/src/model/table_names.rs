@@ -1,7 +1,6 @@
 //! Names of the shadow tables on the shards.
 
 use catalog::{JobId, TableId, TableName};
-use sql::ident::quote_qualified;
 
 /// The database that holds the shadow tables. No client account may use it.
 pub const MOVE_DATABASE: &str = "shardwright_move";
@@ -31,9 +30,4 @@ impl Layout {
         };
         TableName::new(MOVE_DATABASE, format!("{which}_{}_{}", job.0, table.0))
     }
-}
-
-/// Returns the qualified, quoted name for use in SQL.
-pub(crate) fn quoted(name: &TableName) -> String {
-    quote_qualified(&name.database, &name.table)
 }

@@ -3,10 +3,9 @@
 
 use crate::ReshardError;
 use crate::model::row_placement::RowPlacer;
-use crate::model::table_names::quoted;
 use crate::planning::balancing::PartitionWeights;
 use crate::server::connections::Servers;
-use catalog::{FunctionKind, JobId, Sharding, Table};
+use catalog::{FunctionKind, Sharding, Table};
 use futures_util::future::try_join_all;
 use meta_client::MetaService;
 use schema::size::table_size;
@@ -29,12 +28,7 @@ pub async fn partition_bytes(
     shards: Arc<ShardDirectory>,
     tables: &[Arc<Table>],
 ) -> Result<PartitionWeights, ReshardError> {
-    let servers = &Servers {
-        shards,
-        meta,
-        job: JobId(0),
-        driver: 0,
-    };
+    let servers = &Servers::without_job(meta, shards);
     let until = tokio::time::Instant::now() + READ_TIMEOUT;
     let mut out = PartitionWeights::new();
     for table in tables.iter().filter(|t| !t.is_view()) {
@@ -70,7 +64,7 @@ async fn on_shard(
     let bytes = table_size(conn, &table.name).await?.map_or(0, |s| s.bytes);
     let key: Vec<_> = sharding.key.iter().map(|c| quote_name(&c.name)).collect();
     let key = key.join(", ");
-    let name = quoted(&table.name);
+    let name = table.name.quoted();
     let sql = format!("SELECT {key} FROM {name} ORDER BY RAND() LIMIT {SAMPLE_ROWS}");
     let mut rows = RowStream::select(conn, &sql).await?;
     let sample = rows.read_all(conn).await?;

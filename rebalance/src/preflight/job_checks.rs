@@ -77,21 +77,9 @@ pub async fn run_preflight(
             out.obstacles.extend(found);
         }
     }
-    let job = JobId(0);
-    let reshard = Reshard {
-        spec: asked.clone(),
-        phase: ReshardPhase::Copying,
-        driver: 0,
-        since: 0,
-        failure: None,
-    };
-    let servers = Servers {
-        shards,
-        meta,
-        job,
-        driver: 0,
-    };
-    let plan = match CopyPlan::of(&catalog, job, &reshard) {
+    let reshard = unstarted(asked.clone());
+    let servers = Servers::without_job(meta, shards);
+    let plan = match CopyPlan::of(&catalog, servers.job, &reshard) {
         Ok(plan) => plan,
         Err(why) => {
             out.obstacles.push(why);
@@ -121,6 +109,17 @@ pub async fn run_preflight(
     out.obstacles.sort();
     out.obstacles.dedup();
     Ok(out)
+}
+
+/// Returns a job as it would be at its start.
+pub(super) fn unstarted(spec: NewReshard) -> Reshard {
+    Reshard {
+        spec,
+        phase: ReshardPhase::Copying,
+        driver: 0,
+        since: 0,
+        failure: None,
+    }
 }
 
 /// Runs the checks that need no copy plan, so that one obstacle does not hide the others.

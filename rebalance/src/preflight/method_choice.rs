@@ -6,13 +6,12 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::row_move_plan::MoveSize;
 use crate::model::row_placement::RowPlacer;
-use crate::model::table_names::quoted;
 use crate::preflight::job_checks::{
-    FOREIGN_KEYS_MS, PreflightReport, TableEstimate, run_preflight,
+    FOREIGN_KEYS_MS, PreflightReport, TableEstimate, run_preflight, unstarted,
 };
 use crate::server::connections::Servers;
 use crate::server::privileges::has_table_privilege;
-use catalog::reshard::{NewReshard, ROW_MOVE_ROWS_MAX, Reshard, ReshardMethod, ReshardPhase};
+use catalog::reshard::{NewReshard, ROW_MOVE_ROWS_MAX, ReshardMethod};
 use catalog::{Capability, Catalog, JobId, Placement, ShardId};
 use meta_client::MetaService;
 use shard::{RowStream, ServerConn, ShardDirectory};
@@ -94,16 +93,10 @@ async fn choose(
     if rows_max == 0 {
         return Ok(Choice::TableSwap(format!("{ROW_MOVE_ROWS_MAX} is 0")));
     }
-    let trial = Reshard {
-        spec: NewReshard {
-            method: ReshardMethod::RowMove,
-            ..job.clone()
-        },
-        phase: ReshardPhase::Copying,
-        driver: 0,
-        since: 0,
-        failure: None,
-    };
+    let trial = unstarted(NewReshard {
+        method: ReshardMethod::RowMove,
+        ..job.clone()
+    });
     let plan = match CopyPlan::of(catalog, JobId(0), &trial) {
         Ok(plan) => plan,
         Err(why) => return Ok(Choice::TableSwap(why)),
@@ -125,7 +118,7 @@ async fn choose(
                 return Ok(Choice::TableSwap(why));
             }
             if table.sources.contains(shard) {
-                let name = quoted(&table.name);
+                let name = table.name.quoted();
                 let rows = table.verified_rows("TRUE");
                 let size = measure(&mut conn, catalog, table, &name, &rows, rows_max + 1).await?;
                 total += size;
@@ -208,7 +201,7 @@ async fn may_move_undecided_keys(
     };
     let key: Vec<_> = to.key.iter().map(|c| quote_name(&c.name)).collect();
     let key = key.join(", ");
-    let name = quoted(&table.name);
+    let name = table.name.quoted();
     let limit = UNDECIDED_KEYS_MAX + 1;
     let sql = format!("SELECT DISTINCT {key} FROM {name} WHERE {undecided} LIMIT {limit}");
     let mut rows = RowStream::select(conn, &sql).await?;

@@ -3,7 +3,6 @@
 use crate::ReshardError;
 use crate::ddl::table_definition::exact_definition;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::quoted;
 use crate::server::connections::Servers;
 use catalog::{Capability, Catalog, Placement, ShardId};
 use schema::adapted_definition;
@@ -85,7 +84,7 @@ async fn unfit_values(
             .iter()
             .map(|(_, (condition, _))| format!("COUNT(IF({condition}, 1, NULL))")),
     );
-    let sql = format!("SELECT {} FROM {}", sums.join(", "), quoted(&table.name));
+    let sql = format!("SELECT {} FROM {}", sums.join(", "), table.name.quoted());
     let counts = conn.run(&sql).await?.text_rows()?.pop().unwrap_or_default();
     let found = conditions
         .iter()

@@ -2,7 +2,7 @@
 //! driver's connections. A proxy that has lost the job notices when it next opens a connection.
 
 use crate::ReshardError;
-use catalog::{InstanceState, JobId, ShardId};
+use catalog::{Catalog, InstanceState, JobId, ShardId};
 use meta_client::MetaService;
 use shard::{ConnClass, Login, ServerConn, ShardDirectory};
 use std::collections::BTreeMap;
@@ -118,22 +118,23 @@ impl Servers {
         }
     }
 
+    /// Returns the latest local catalog.
+    pub(crate) fn catalog(&self) -> Arc<Catalog> {
+        self.meta.watch().borrow().clone()
+    }
+
     /// Returns the name of a shard.
     pub(crate) fn name(&self, shard: ShardId) -> String {
-        self.meta.watch().borrow().shard_name(shard).to_string()
+        self.catalog().shard_name(shard).to_string()
     }
 
     pub(crate) fn is_external(&self, shard: ShardId) -> bool {
-        self.meta
-            .watch()
-            .borrow()
-            .external_servers
-            .contains_key(&shard)
+        self.catalog().external_servers.contains_key(&shard)
     }
 
     /// Returns the host and port of each active replica that the catalog has for a shard.
     pub(crate) fn replicas(&self, shard: ShardId) -> Vec<(String, u16)> {
-        let catalog = self.meta.watch().borrow().clone();
+        let catalog = self.catalog();
         let all = catalog.shards.get(&shard).into_iter();
         let all = all.flat_map(|shard| shard.replicas());
         let active = all.filter(|replica| replica.state == InstanceState::Active);

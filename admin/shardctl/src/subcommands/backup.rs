@@ -226,7 +226,7 @@ async fn delete(
         if options.dry_run {
             return done(client, &format!("Dry run: would delete {name}."));
         }
-        maintenance::delete(&repository, name).await?;
+        repository.delete(name).await?;
     } else if !run_job(
         client,
         BackupCommand::DeleteBackup {

@@ -1,6 +1,6 @@
 //! Copies the rows that match a condition from the serving table to the shadow tables.
 
-use super::{CHANGED_MAX, CopyStream, Read, SharedState, StreamStates};
+use super::{CHANGED_MAX, CopyStream, Read, SharedState, StreamStates, pause_streams};
 use crate::ReshardError;
 use crate::backfill::batch_writer;
 use crate::backfill::conversion::SourceRows;
@@ -44,11 +44,8 @@ impl CopyStream {
             return Ok(());
         };
         let mut stream = Self::new(*source, shared.clone(), Role::RepairRead, Role::RepairWrite);
-        let mut guards = Vec::new();
         stream.verb = verb;
-        for other in streams.values() {
-            guards.push(other.step_lock.lock().await);
-        }
+        let _paused = pause_streams(streams).await;
         for (n, table) in shared.tables.iter().enumerate() {
             let rows = mismatches.iter().filter(|m| m.0 == n);
             let rows: Vec<&str> = rows.map(|m| &*m.1).collect();

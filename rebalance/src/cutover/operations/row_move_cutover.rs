@@ -8,11 +8,12 @@
 use super::{Cutover, collect_results, run_on_all};
 use crate::ReshardError;
 use crate::backfill::checkpoint::{Checkpoint, commit_probe};
+use crate::backfill::copy_stream::{check_streams, pause_streams};
 use crate::backfill::row_count::measure;
+use crate::backfill::row_diff::{Checksum, checksum};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::row_move_plan::MoveSize;
-use crate::model::table_names::quoted;
 use crate::server::connections::{Role, Servers};
 use catalog::{Catalog, ShardId};
 use errors::number::ER_DUP_ENTRY;
@@ -29,16 +30,13 @@ const NAMED_MAX: usize = 500;
 /// Pause before checking again whether a provisional commit has been decided.
 const IN_DOUBT_PAUSE: Duration = Duration::from_millis(5);
 
-/// A row count and the XOR of the row fingerprints.
-type Checksum = (u64, u64);
-
 impl Cutover<'_> {
     /// Does what need not wait until statements are buffered. Fails if the rows have become too many to move
     /// within `pause`.
     pub(crate) async fn prepare_row_move(&mut self, pause: Duration) -> Result<(), ReshardError> {
         let plan = self.plan;
         let checkpoint = self.shared.checkpoint;
-        let catalog = self.servers.meta.watch().borrow().clone();
+        let catalog = self.servers.catalog();
         let prepared = run_on_all(&mut self.conns, |shard, conn| {
             prepare_on(conn, &catalog, plan, checkpoint, shard)
         });
@@ -84,17 +82,11 @@ impl Cutover<'_> {
     /// deletes for changes to copy.
     pub(crate) async fn move_rows(&mut self, tasks: &mut JoinSet<()>) -> Result<(), ReshardError> {
         let plan = self.plan;
-        let streams = self.streams;
         let checkpoint = self.shared.checkpoint;
-        let mut guards = Vec::new();
-        for stream in streams.values() {
-            guards.push(stream.step_lock.lock().await);
-        }
+        let _paused = pause_streams(self.streams).await;
         tasks.shutdown().await;
         // A stream that failed may have left a change half copied.
-        if let Some(error) = streams.values().find_map(|s| s.failed.borrow().clone()) {
-            return Err(error);
-        }
+        check_streams(self.streams)?;
         let begun = run_on_all(&mut self.conns, |_, conn| async move {
             conn.run("BEGIN").await?;
             checkpoint.mark_rows_moved(conn).await
@@ -171,8 +163,8 @@ async fn prepare_on(
     let mut size = MoveSize::default();
     for table in &plan.tables {
         if table.sources.contains(&shard) {
-            let away = quoted(&table.away);
-            let serving = quoted(&table.name);
+            let away = table.away.quoted();
+            let serving = table.name.quoted();
             conn.run(&format!("CREATE TABLE IF NOT EXISTS {away} LIKE {serving}"))
                 .await?;
             conn.run(&format!("DELETE FROM {away}")).await?;
@@ -210,8 +202,8 @@ async fn move_out(
     keys: &[String],
 ) -> Result<Checksum, ReshardError> {
     let columns = &table.columns;
-    let serving = quoted(&table.name);
-    let away = quoted(&table.away);
+    let serving = table.name.quoted();
+    let away = table.away.quoted();
     for some in keys.chunks(NAMED_MAX) {
         let rows = table.verified_rows(&some.join(" OR "));
         let sql = format!(
@@ -243,7 +235,7 @@ async fn insert_serving_rows(
     copy: &str,
 ) -> Result<(), ReshardError> {
     let columns = &table.columns;
-    let serving = quoted(&table.name);
+    let serving = table.name.quoted();
     let sql = format!("INSERT INTO {serving} ({columns}) SELECT {columns} FROM {copy}");
     Ok(conn.run(&sql).await.map(drop)?)
 }
@@ -256,26 +248,10 @@ async fn delete_serving_rows(
 ) -> Result<(), ReshardError> {
     let sql = format!(
         "DELETE serving FROM {copy} AS moved STRAIGHT_JOIN {} AS serving FORCE INDEX (PRIMARY) ON {}",
-        quoted(&table.name),
+        table.name.quoted(),
         table.key.join_condition("moved", "serving")
     );
     Ok(conn.run(&sql).await.map(drop)?)
-}
-
-async fn checksum(
-    conn: &mut ServerConn,
-    table: &MovingTable,
-    copy: &str,
-) -> Result<Checksum, ReshardError> {
-    let sql = format!(
-        "SELECT COUNT(*), BIT_XOR({}) FROM {copy}",
-        table.fingerprint
-    );
-    let result = conn.run(&sql).await?.text_rows()?;
-    let number = |n: usize| result.first()?.get(n)?.parse::<u64>().ok();
-    Ok(number(0)
-        .zip(number(1))
-        .ok_or(wire::Malformed("a checksum"))?)
 }
 
 /// Undoes a shard's part of an aborted row move, if the shard has committed it.
@@ -295,7 +271,7 @@ pub(crate) async fn revert_on(
         skip_lock_checks(&mut conn).await?;
         for table in &plan.tables {
             if table.sources.contains(&shard) {
-                insert_serving_rows(&mut conn, table, &quoted(&table.away)).await?;
+                insert_serving_rows(&mut conn, table, &table.away.quoted()).await?;
             } else if table.targets.contains(&shard) {
                 delete_serving_rows(&mut conn, table, &table.shadow_sql()).await?;
             }
