@@ -1,4 +1,4 @@
-//! Tuples do not stand in for parameter lists or for separate statements.
+//! Tuples do not replace parameter lists or separate statements.
 //!
 //! Closures, extractors such as `Path((a, b))`, and `let ... else`, which tests several values, are allowed.
 

@@ -33,7 +33,7 @@ pub struct TempTableDefinition {
 impl TempTableDefinition {
     /// Adds a DOUBLE column that is loaded last, and that `SELECT *` omits.
     pub fn add_invisible_double(&mut self, database: &str, table: &str, column: &str) {
-        let head = format!("{} (", quote_qualified(&table.database, &table.table));
+        let head = format!("{} (", quote_qualified(database, table));
         let longer = format!("{head}{} DOUBLE INVISIBLE, ", quote_name(column));
         self.create = self.create.replacen(&head, &longer, 1);
         self.columns.push(column.to_string());

@@ -34,7 +34,12 @@ async fn submit(nodes: &MetaNodes, id: usize, change: Change) -> ChangeResult {
     let mut result = None;
     eventually("the change has a result", async || {
         result = http
-            .submit(nodes.address(id), &p, false, DEADLINE)
+            .submit(
+                nodes.address(id),
+                &p,
+                meta_client::http::Forwarding::Allowed,
+                DEADLINE,
+            )
             .await
             .ok();
         result.is_some()

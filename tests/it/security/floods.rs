@@ -111,7 +111,12 @@ async fn node_with_full_audit_log() -> MetaNodes {
     let http = nodes.http();
     eventually("the state is imported", async || {
         let result = http
-            .submit(nodes.address(1), &import, false, DEADLINE)
+            .submit(
+                nodes.address(1),
+                &import,
+                meta_client::http::Forwarding::Allowed,
+                DEADLINE,
+            )
             .await;
         matches!(result, Ok(ChangeResult::Done { .. }))
     })

@@ -23,13 +23,14 @@ impl Execute for ScatterRoute {
                 outcome.ok_or(NoResult::Declined("the key changes cannot be tracked"))
             }
             ScatterEffect::Write | ScatterEffect::Replicate => {
+                let replicated = self.effect == ScatterEffect::Replicate;
                 let write = Write {
-                    replicated: self.effect == ScatterEffect::Replicate,
+                    replicated,
                     ..Write::same(shards, leased::request(session, run), tree.plan.flags)
                 };
                 let mut outcome = cross_shard_write::run(session, write, run.more).await?;
                 // A shard's local insert id is not the statement's.
-                outcome.insert_id = outcome.insert_id.filter(|_| is_same);
+                outcome.insert_id = outcome.insert_id.filter(|_| replicated);
                 Ok(outcome)
             }
         }

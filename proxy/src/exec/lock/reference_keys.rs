@@ -11,6 +11,7 @@ use crate::exec::read::gather::source::{Sources, run_steps};
 use crate::exec::read::scatter;
 use crate::exec::session_state::isolation::isolation_variable;
 use crate::exec::transaction::cross_shard_write;
+use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::bind::reference_locks::KeyLockRoute;
@@ -91,7 +92,7 @@ async fn expected_rows(
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
     let isolation = isolation_variable(&session.worker);
-    let time = time_of(session, run);
+    let time = time_of(&session.client, run);
     run_steps(session, None, async |sources| {
         let mut sources = sources.for_client_text().outside_transaction(isolation);
         if !sources.try_acquire(&route.shards).await {
@@ -111,7 +112,7 @@ async fn used_rows(
     route: &KeyLockRoute,
     run: Run<'_>,
 ) -> Result<KeysByTable, ExecError> {
-    let time = time_of(session, run);
+    let time = time_of(&session.client, run);
     run_steps(session, None, async |sources| {
         let mut sources = sources.for_client_text();
         let mut found = read_keys(&mut sources, route, &route.used(), time, run).await?;
@@ -121,8 +122,8 @@ async fn used_rows(
     .await
 }
 
-fn time_of(session: &Session, run: Run<'_>) -> Option<String> {
-    cross_shard_write::common_time(&session.client).filter(|_| run.plan.flags.clock)
+fn time_of(client: &ClientState, run: Run<'_>) -> Option<String> {
+    cross_shard_write::common_time(client).filter(|_| run.plan.flags.clock)
 }
 
 /// Runs one of the route's key queries on its shards and collects the keys.

@@ -17,8 +17,6 @@ use errors::TransactionError;
 use shard::TransactionEnd;
 use smallvec::SmallVec;
 
-const SESSION_ENDED: &str = "the session was terminated before the shard responded";
-
 /// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
 /// shard, so it cannot decide for the others.
 async fn check_shards_in_cluster(

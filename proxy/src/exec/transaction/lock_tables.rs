@@ -27,7 +27,7 @@ pub(crate) async fn lock(session: &mut Session, lock: &LockTables, run: Run<'_>)
     }
     let mut parts: BTreeMap<ShardId, Vec<&LockedTable>> = BTreeMap::new();
     for table in &lock.tables {
-        for shard in shards_of(session, table, run)? {
+        for shard in shards_of(&session.client, &session.branches, table, run)? {
             parts.entry(shard).or_default().push(table);
         }
     }
@@ -94,12 +94,13 @@ fn account_for(client: &ClientState, run: Run<'_>) -> AccountId {
 
 /// Returns every shard that has a table of this name.
 fn shards_of(
-    session: &Session,
+    client: &ClientState,
+    branches: &Branches,
     table: &LockedTable,
     run: Run<'_>,
 ) -> Result<Vec<ShardId>, ExecError> {
     let database = table.table.database.as_deref();
-    let database = database.or(session.client.database.name());
+    let database = database.or(client.database.name());
     let name = database.map(|d| TableName::new(d, table.table.name.clone()));
     let known = name.and_then(|n| run.catalog.tables.get(&n).cloned());
     if let Some(table) = &known {
@@ -111,11 +112,7 @@ fn shards_of(
             run.catalog.shards_with(Capability::NativeSql)
         }
         // A temporary table, or a missing table that the server will report.
-        None => vec![default_shard(
-            &session.client,
-            &session.branches,
-            run.catalog,
-        )?],
+        None => vec![default_shard(client, branches, run.catalog)?],
     })
 }
 

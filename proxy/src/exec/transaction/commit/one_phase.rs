@@ -1,7 +1,6 @@
 //! One-phase commit for single-shard transactions and those that are not prepared: COMMIT is sent to all
 //! branches at once, except to those that only hold locks.
 
-use super::SESSION_ENDED;
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::branch::{Branch, written_tables};
@@ -18,6 +17,8 @@ use std::pin::pin;
 use txn::commit::BranchWork;
 use txn::commit_gate::CommitPermit;
 use txn::one_phase::{BranchResult, Outcome as Verdict, evaluate};
+
+pub(super) const SESSION_ENDED: &str = "the session was terminated before the shard responded";
 
 /// Commits the branches without preparing them. Those that only hold locks end last, so that the next holder
 /// sees the changes.

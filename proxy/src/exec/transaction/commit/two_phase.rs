@@ -1,7 +1,8 @@
 //! Two-phase commit for the `xa` and `compensating` modes: drives [`txn::commit`] over the branches'
 //! connections.
 
-use super::{SESSION_ENDED, compensation, lock_holders};
+use super::one_phase::SESSION_ENDED;
+use super::{compensation, lock_holders};
 use crate::metrics::count;
 use crate::session::branch::{Branch, written_tables};
 use crate::session::cancellation::{cancellable, cancellable_with_grace};
