@@ -1,7 +1,7 @@
 //! Timelines of one shard, whose GTID sequence number is the time in seconds unless a test says otherwise.
 
 use super::*;
-use crate::manifest::BaseCopy;
+use crate::manifest::{BaseCopy, ManifestKind};
 
 fn point(second: u64, from: &str, to: &str, is_base: bool) -> RestorePoint {
     let file = |path: String| StoredFile {
