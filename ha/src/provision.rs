@@ -10,6 +10,7 @@ mod logical_copy;
 
 use crate::server::LoginSource;
 use attempt::{Attempt, ProgressCell};
+use catalog::replication::ProvisioningJob;
 use catalog::{Catalog, Change, Command, JobLease, JobState};
 use futures_util::future::LocalBoxFuture;
 use jobs::{JobError, JobHandler};
@@ -44,7 +45,7 @@ impl JobHandler for ProvisionHandler {
                 let progress = ProgressCell::new("waiting for failovers and earlier copies to end");
                 tokio::select! {
                     result = self.provision(lease, &progress, &last_clone) => result,
-                    stalled = self.report(lease, &progress) => Err(stalled),
+                    stalled = self.report_until_stalled(lease, &progress) => Err(stalled),
                 }
             };
             jobs::retry_job(&*self.meta, lease, ATTEMPTS_MAX, attempt).await;
@@ -60,24 +61,12 @@ impl ProvisionHandler {
         last_clone: &clone::LastClone,
     ) -> Result<(), JobError> {
         let mut updates = self.meta.watch();
-        let is_ready = |catalog: &Arc<Catalog>| {
-            let job = catalog.provisioning_job(lease.id);
-            job.is_none_or(|(_, shard, target)| {
-                // A MySQL server is the donor of one clone at a time.
-                let mut others = catalog
-                    .provisioning_jobs()
-                    .filter(|(_, s, _)| s.id == shard.id);
-                let is_next = others
-                    .all(|(other, ..)| other.id >= lease.id || other.state == JobState::Paused);
-                is_next && !target.acknowledges && shard.replication.change.is_none()
-            })
-        };
         let catalog = updates
-            .wait_for(is_ready)
+            .wait_for(|catalog| may_start(catalog, lease))
             .await
             .map(|catalog| catalog.clone());
         let catalog = catalog.map_err(|e| JobError::Transient(e.to_string()))?;
-        let Some((_, shard, target)) = catalog.provisioning_job(lease.id) else {
+        let Some(ProvisioningJob { shard, target, .. }) = catalog.provisioning_job(lease.id) else {
             return Ok(());
         };
         let attempt = Attempt {
@@ -121,7 +110,7 @@ impl ProvisionHandler {
     }
 
     /// Reports changes of the progress, and returns once the attempt has stalled.
-    async fn report(&self, lease: JobLease, cell: &ProgressCell) -> JobError {
+    async fn report_until_stalled(&self, lease: JobLease, cell: &ProgressCell) -> JobError {
         let mut reported = None;
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
@@ -138,13 +127,23 @@ impl ProvisionHandler {
                     job: lease.id,
                     progress: progress.clone(),
                 };
-                reported = self
-                    .meta
-                    .submit(AUDIT_USER, change, None)
-                    .await
-                    .ok()
-                    .map(|_| progress);
+                let submitted = self.meta.submit(AUDIT_USER, change, None).await;
+                reported = submitted.is_ok().then_some(progress);
             }
         }
     }
+}
+
+/// True if the job has nothing to wait for, which includes a job that has ended.
+fn may_start(catalog: &Catalog, lease: JobLease) -> bool {
+    let Some(ProvisioningJob { shard, target, .. }) = catalog.provisioning_job(lease.id) else {
+        return true;
+    };
+    // A MySQL server is the donor of one clone at a time.
+    let has_earlier_job = catalog.provisioning_jobs().any(|other| {
+        other.shard.id == shard.id
+            && other.lease.id < lease.id
+            && other.lease.state != JobState::Paused
+    });
+    !has_earlier_job && !target.acknowledges && shard.replication.change.is_none()
 }

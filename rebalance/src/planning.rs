@@ -5,7 +5,7 @@ pub mod key_isolation;
 pub mod partition_sizes;
 pub mod rebuild;
 
-use catalog::slot::SLOTS;
+use catalog::hash_slot::SLOTS;
 use catalog::{InvalidSharding, NoPartition};
 
 /// Why the requested placement cannot be computed.

@@ -5,31 +5,35 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Shard name and server thread id.
-type Thread = (Arc<str>, u32);
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct ThreadKey {
+    shard: Arc<str>,
+    id: u32,
+}
 
 /// Connection count per thread; a restarted server reuses ids.
-static OPEN: Mutex<BTreeMap<Thread, usize>> = Mutex::new(BTreeMap::new());
+static OPEN: Mutex<BTreeMap<ThreadKey, usize>> = Mutex::new(BTreeMap::new());
 static CLOSED: AtomicU64 = AtomicU64::new(0);
 
-fn open() -> MutexGuard<'static, BTreeMap<Thread, usize>> {
+fn lock_registry() -> MutexGuard<'static, BTreeMap<ThreadKey, usize>> {
     OPEN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Keeps a server thread registered until dropped.
 #[derive(Debug)]
-pub(crate) struct OpenThread(Thread);
+pub(crate) struct OpenThread(ThreadKey);
 
 impl OpenThread {
     pub(crate) fn new(shard: Arc<str>, id: u32) -> Self {
-        *open().entry((shard.clone(), id)).or_default() += 1;
-        Self((shard, id))
+        let key = ThreadKey { shard, id };
+        *lock_registry().entry(key.clone()).or_default() += 1;
+        Self(key)
     }
 }
 
 impl Drop for OpenThread {
     fn drop(&mut self) {
-        let mut open = open();
+        let mut open = lock_registry();
         CLOSED.fetch_add(1, Ordering::Relaxed);
         match open.get_mut(&self.0) {
             Some(count) if *count > 1 => *count -= 1,
@@ -44,7 +48,10 @@ pub(crate) fn closed_count() -> u64 {
 }
 
 pub(crate) fn is_open(shard: &Arc<str>, id: u32) -> bool {
-    open().contains_key(&(shard.clone(), id))
+    lock_registry().contains_key(&ThreadKey {
+        shard: shard.clone(),
+        id,
+    })
 }
 
 #[cfg(test)]

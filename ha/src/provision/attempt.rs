@@ -1,7 +1,7 @@
 //! One attempt of a provisioning job: its progress, and the checks that allow it to overwrite a server.
 
 use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, LoginSource};
-use catalog::replication::CopyProgress;
+use catalog::replication::{CopyProgress, ProvisioningJob};
 use catalog::{Catalog, Instance, JobLease, Shard};
 use futures_util::future::join_all;
 use jobs::JobError;
@@ -98,14 +98,13 @@ impl Attempt<'_> {
             .map_err(|e| JobError::Transient(e.to_string()))?;
         let job = self.lease.id;
         let name = &self.target.name;
-        let is_owned = state
-            .catalog
-            .provisioning_job(job)
-            .is_some_and(|(lease, _, target)| {
+        let is_owned = state.catalog.provisioning_job(job).is_some_and(
+            |ProvisioningJob { lease, target, .. }| {
                 lease == self.lease
                     && target.address() == self.target.address()
                     && !target.acknowledges
-            });
+            },
+        );
         if !is_owned {
             return Err(JobError::Transient(format!(
                 "this proxy no longer provisions instance {name}"

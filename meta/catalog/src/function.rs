@@ -1,9 +1,9 @@
 //! Sharding functions as sharding rules specify them: partitions with their bounds and shards. A table group
 //! is built from a function, and proposals describe a group by its function.
 
+use crate::hash_slot::even_uppers;
 use crate::key::KeyValue;
 use crate::model::ShardId;
-use crate::slot::even_uppers;
 use serde::{Deserialize, Serialize};
 
 /// A range bound or list value, as written in the sharding rule.

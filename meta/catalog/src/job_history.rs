@@ -3,6 +3,7 @@
 use crate::command::Command;
 use crate::job::{JobId, JobState, JobType};
 use crate::model::Catalog;
+use crate::replication::ProvisioningJob;
 use crate::reshard::{Reshard, ReshardProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -183,13 +184,23 @@ impl JobHistory {
     /// Records the provisioning jobs that a change started or ended.
     pub(crate) fn record_provisioning(&mut self, change: &AppliedCommand<'_>) {
         let AppliedCommand { before, now, .. } = change;
-        for (lease, shard, instance) in now.provisioning_jobs() {
+        for ProvisioningJob {
+            lease,
+            shard,
+            target: instance,
+        } in now.provisioning_jobs()
+        {
             if before.provisioning_job(lease.id).is_none() {
                 let text = format!("copy shard {} to instance {}", shard.name, instance.name);
                 self.push(JobRecord::new(lease.id, lease.job_type, &text, change));
             }
         }
-        for (lease, shard, instance) in before.provisioning_jobs() {
+        for ProvisioningJob {
+            lease,
+            shard,
+            target: instance,
+        } in before.provisioning_jobs()
+        {
             let has_ended = now.provisioning_job(lease.id).is_none();
             let Some(record) = self.record_mut(lease.id).filter(|_| has_ended) else {
                 continue;

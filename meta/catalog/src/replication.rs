@@ -9,7 +9,7 @@ mod provisioning;
 
 pub use instance_command::InstanceCommand;
 pub use leader_step::{LeaderCommand, LeaderStep};
-pub use provisioning::CopyProgress;
+pub use provisioning::{CopyProgress, ProvisioningJob};
 
 use crate::shard::{Instance, InstanceId, Shard};
 use crate::{Catalog, Rejected, ShardId, TableName};

@@ -120,13 +120,13 @@ impl PostgresShard {
     pub(crate) fn audit_text(&self) -> String {
         let name = &self.name;
         let (host, port) = &self.primary;
-        let not = if self.servers.is_synchronous {
-            ""
+        let commit_mode = if self.servers.is_synchronous {
+            "synchronous"
         } else {
-            "not "
+            "not synchronous"
         };
         format!(
-            "set the primary of PostgreSQL shard {name} to {host}:{port}; its commits are {not}synchronous"
+            "set the primary of PostgreSQL shard {name} to {host}:{port}; its commits are {commit_mode}"
         )
     }
 }

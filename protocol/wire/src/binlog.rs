@@ -10,7 +10,7 @@ mod values;
 
 pub use decimal::Decimal;
 pub use table_map::TableMap;
-pub use values::FieldValue;
+pub use values::{BinlogDate, BinlogTime, FieldValue};
 
 use crate::command::ClientCommand;
 use crate::packet::put_packet_parts;

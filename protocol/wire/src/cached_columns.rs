@@ -12,6 +12,8 @@ use std::rc::Rc;
 
 /// Maximum size of the cached definitions of one statement; larger ones are sent every time.
 const CACHED_BYTES_MAX: usize = 16 * 1024;
+/// Position of the sequence number in a packet header.
+const SEQUENCE_OFFSET: usize = 3;
 
 /// The column definitions that a client has cached for a prepared statement; empty if unknown.
 #[derive(Debug, Clone, Default)]
@@ -47,9 +49,9 @@ pub struct ColumnsFilter {
 /// Result of scanning the column definitions at the start of a buffer.
 enum Definitions {
     /// More input is needed.
-    Need,
+    Incomplete,
     /// The definitions are complete and have this length in bytes.
-    Whole(usize),
+    Complete(usize),
     /// The definitions are too large to cache, or end with an error.
     Uncacheable,
 }
@@ -75,8 +77,8 @@ impl ColumnsFilter {
         if !self.pending.is_empty() {
             bytes.splice(..0, self.pending.drain(..));
         }
-        let taken = self.rewrite(bytes, out)?;
-        self.pending.extend_from_slice(&bytes[taken..]);
+        let consumed = self.rewrite(bytes, out)?;
+        self.pending.extend_from_slice(&bytes[consumed..]);
         bytes.clear();
         Ok(())
     }
@@ -85,15 +87,15 @@ impl ColumnsFilter {
         let mut at = 0;
         while let Some(framer) = self.framer.as_mut().filter(|f| !f.is_done()) {
             let rest = &mut bytes[at..];
-            let taken = if framer.is_at_result() && begins_columns(rest) {
-                columns(framer, self.sent.as_ref(), rest, out)?
+            let consumed = if framer.is_at_result() && begins_columns(rest) {
+                forward_columns(framer, self.sent.as_ref(), rest, out)?
             } else {
-                step(framer, rest, out)?
+                forward_packets(framer, rest, out)?
             };
-            if taken == 0 {
+            if consumed == 0 {
                 return Ok(at);
             }
-            at += taken;
+            at += consumed;
         }
         out.extend_from_slice(&bytes[at..]);
         Ok(bytes.len())
@@ -107,8 +109,12 @@ fn begins_columns(bytes: &[u8]) -> bool {
 }
 
 /// Forwards packets that do not start a result set; returns the number of bytes consumed.
-fn step(framer: &mut Framer, bytes: &mut [u8], out: &mut Vec<u8>) -> Result<usize, Malformed> {
-    let taken = match framer.step(bytes)? {
+fn forward_packets(
+    framer: &mut Framer,
+    bytes: &mut [u8],
+    out: &mut Vec<u8>,
+) -> Result<usize, Malformed> {
+    let consumed = match framer.step(bytes)? {
         Step::Need => 0,
         Step::Control(Control::Infile, n) => {
             framer.file_sent();
@@ -116,13 +122,13 @@ fn step(framer: &mut Framer, bytes: &mut [u8], out: &mut Vec<u8>) -> Result<usiz
         }
         Step::Pass(n) | Step::Control(_, n) => n,
     };
-    out.extend_from_slice(&bytes[..taken]);
-    Ok(taken)
+    out.extend_from_slice(&bytes[..consumed]);
+    Ok(consumed)
 }
 
 /// Forwards the column count, and consumes the definitions too if they are omitted; returns the number of
 /// bytes consumed.
-fn columns(
+fn forward_columns(
     framer: &mut Framer,
     sent: Option<&SentColumns>,
     bytes: &mut [u8],
@@ -131,22 +137,23 @@ fn columns(
     let Some(count) = payloads(bytes).next() else {
         return Ok(0);
     };
-    let mut taken = HEADER_LEN + count.len();
-    let mut follow = true;
+    let mut consumed = HEADER_LEN + count.len();
+    let mut sends_definitions = true;
     if let Some(sent) = sent {
-        let following = &bytes[taken..];
-        match definitions(following, Reader::new(count).lenenc("column count")?) {
+        let following = &bytes[consumed..];
+        match scan_definitions(following, Reader::new(count).lenenc("column count")?) {
             // With multiple result sets, clients differ in which definitions they cache.
             _ if framer.has_columns => sent.forget(),
-            Definitions::Need => return Ok(0),
+            Definitions::Incomplete => return Ok(0),
             Definitions::Uncacheable => sent.forget(),
-            Definitions::Whole(len) => {
-                let mut known = sent.0.borrow_mut();
-                follow = !payloads(&following[..len]).eq(known.iter().map(Vec::as_slice));
-                if follow {
-                    *known = payloads(&following[..len]).map(<[u8]>::to_vec).collect()
+            Definitions::Complete(len) => {
+                let mut cached = sent.0.borrow_mut();
+                sends_definitions =
+                    !payloads(&following[..len]).eq(cached.iter().map(Vec::as_slice));
+                if sends_definitions {
+                    *cached = payloads(&following[..len]).map(<[u8]>::to_vec).collect()
                 } else {
-                    taken += len
+                    consumed += len
                 }
             }
         }
@@ -155,33 +162,33 @@ fn columns(
     let mut seq = 0;
     put_packet_with(out, &mut seq, |b| {
         b.extend_from_slice(count);
-        b.push(u8::from(follow));
+        b.push(u8::from(sends_definitions));
     });
-    if framer.step(&mut bytes[..taken])? != Step::Pass(taken) {
+    if framer.step(&mut bytes[..consumed])? != Step::Pass(consumed) {
         return Err(Malformed("column definitions"));
     }
     // Use the framer's sequence number, which accounts for packets omitted earlier.
-    out[at + 3] = bytes[3];
-    if !follow {
-        framer.renumber_from(bytes[3].wrapping_add(1));
+    out[at + SEQUENCE_OFFSET] = bytes[SEQUENCE_OFFSET];
+    if !sends_definitions {
+        framer.renumber_from(bytes[SEQUENCE_OFFSET].wrapping_add(1));
     }
-    Ok(taken)
+    Ok(consumed)
 }
 
-fn definitions(bytes: &[u8], count: u64) -> Definitions {
-    let mut each = payloads(bytes);
+fn scan_definitions(bytes: &[u8], count: u64) -> Definitions {
+    let mut packets = payloads(bytes);
     let mut len = 0;
     for _ in 0..count {
-        match each.next() {
+        match packets.next() {
             Some([0xff, ..]) => return Definitions::Uncacheable,
             Some(payload) => len += HEADER_LEN + payload.len(),
-            None => return Definitions::Need,
+            None => return Definitions::Incomplete,
         }
         if len > CACHED_BYTES_MAX {
             return Definitions::Uncacheable;
         }
     }
-    Definitions::Whole(len)
+    Definitions::Complete(len)
 }
 
 /// Iterates over the payloads of the complete packets at the start of `bytes`.

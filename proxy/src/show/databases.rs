@@ -17,11 +17,12 @@ pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> 
     let grants = session.client.privileges(run.catalog)?;
     let all = run.catalog.databases.keys().map(String::as_str);
     let visible = (!grants.is_superuser()).then(|| all.filter(|d| grants.may_use(d)).collect());
-    let mut c = Cursor::new(run.text, &run.lexed.tokens, mode);
-    c.index = 2;
-    let condition = filter_clause::of(c, "Database")?;
-    if c.is_word("LIKE") && session.client.settings.is_utf8() {
-        return like(session, shard, visible, run).await;
+    let mut cursor = Cursor::new(run.text, &run.lexed.tokens, mode);
+    // Skip SHOW DATABASES.
+    cursor.index = 2;
+    let condition = filter_clause::of(cursor, "Database")?;
+    if cursor.is_word("LIKE") && session.client.settings.is_utf8() {
+        return run_like(session, shard, visible, run).await;
     }
     let text = listing::databases(visible, mode, &condition);
     let request = Request::Query(text.into_bytes().into());
@@ -34,8 +35,8 @@ pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> 
 }
 
 /// Sends SHOW DATABASES LIKE unchanged and filters the rows. As a condition the pattern would ignore case,
-/// and would be missing from the column name.
-async fn like(
+/// and would be missing from the column name. `visible` is `None` for a superuser.
+async fn run_like(
     session: &mut Session,
     shard: ShardId,
     visible: Option<Vec<&str>>,
@@ -45,8 +46,8 @@ async fn like(
         Some(visible) => name == "information_schema" || visible.contains(&name.as_str()),
         None => name != "mysql",
     };
-    let mut set =
+    let mut result =
         super::tables::query_listing(session, shard, &String::from_utf8_lossy(run.text)).await?;
-    set.rows.retain(|row| row.iter().flatten().all(is_shown));
-    Ok(super::send_listing(session, &set, &[shard], run))
+    result.rows.retain(|row| row.iter().flatten().all(is_shown));
+    Ok(super::send_listing(session, &result, &[shard], run))
 }

@@ -1,7 +1,7 @@
 //! Finds the shards that a new placement affects. Only their tables are copied.
 
 use catalog::group::Bounds;
-use catalog::slot::SLOTS;
+use catalog::hash_slot::SLOTS;
 use catalog::{BoundLiteral, Catalog, FunctionKind, Placement, ShardId, Sharding};
 use std::collections::BTreeSet;
 

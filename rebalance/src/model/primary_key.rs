@@ -167,14 +167,20 @@ impl PartKind {
             (PartKind::Bytes(len), FieldValue::Bytes(b)) => {
                 self.literal_from_result(&padded_hex(b, *len))
             }
-            (PartKind::Temporal, FieldValue::Date(y, m, d)) => format!("'{y:04}-{m:02}-{d:02}'"),
-            (PartKind::Temporal, FieldValue::DateTime((y, m, d), (h, i, s), micros)) => {
-                format!("'{y:04}-{m:02}-{d:02} {h:02}:{i:02}:{s:02}.{micros:06}'")
+            (PartKind::Temporal, FieldValue::Date(date)) => format!("'{date}'"),
+            (PartKind::Temporal, FieldValue::DateTime(date, time)) => {
+                format!("'{date} {time}'")
             }
             // The connection's time zone is UTC, as for values read from a server.
-            (PartKind::Temporal, FieldValue::Timestamp(0, 0)) => "'0000-00-00'".to_string(),
-            (PartKind::Temporal, FieldValue::Timestamp(s, micros)) => {
-                format!("FROM_UNIXTIME({s}.{micros:06})")
+            (
+                PartKind::Temporal,
+                FieldValue::Timestamp {
+                    seconds: 0,
+                    micros: 0,
+                },
+            ) => "'0000-00-00'".to_string(),
+            (PartKind::Temporal, FieldValue::Timestamp { seconds, micros }) => {
+                format!("FROM_UNIXTIME({seconds}.{micros:06})")
             }
             _ => return None,
         })

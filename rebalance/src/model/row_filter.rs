@@ -4,7 +4,7 @@
 //! where no statement looks for it. Keys for which that is not certain get no condition.
 
 use catalog::group::Bounds;
-use catalog::slot::SLOTS;
+use catalog::hash_slot::SLOTS;
 use catalog::{
     BoundLiteral, FunctionKind, KeyColumn, KeyType, KeyValue, ShardId, Sharding, TextRule,
 };

@@ -2,7 +2,7 @@
 
 use super::PlacementError;
 use catalog::function::HashPartition;
-use catalog::slot::SLOTS;
+use catalog::hash_slot::SLOTS;
 use catalog::{Function, ShardId};
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 
 use super::PlacementError;
 use catalog::function::{HashPartition, ListPartition, RangePartition};
-use catalog::slot::SLOTS;
+use catalog::hash_slot::SLOTS;
 use catalog::{BoundLiteral, Function, KeyType, KeyValue, ShardId, Sharding};
 use std::ops::{Range, RangeInclusive};
 

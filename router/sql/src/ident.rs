@@ -47,6 +47,7 @@ pub fn spelling_of(text: &[u8], token: Token) -> Option<String> {
         budget::spend(1);
         return None;
     }
+    // Copying the name counts against the planning budget, by its length.
     budget::spend(8 + token.range().len() / 16);
     let raw = std::str::from_utf8(text.get(token.range())?).ok()?;
     match token.kind {

@@ -8,7 +8,7 @@ use crate::bind::filter::FilterText;
 use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
 use crate::bind::scatter::ScatterEffect;
-use crate::plan::locking::key_literals::NAMED_ROWS_MAX;
+use crate::plan::locking::key_literals::KEYS_PER_CONDITION_MAX;
 use crate::plan::locking::key_locks::{KeyLockTable, KeyLocks};
 use crate::plan::locking::reference_locks::{DirectLockPlan, Repeatability};
 use crate::plan::select::gather::NO_LIMIT;
@@ -26,7 +26,7 @@ pub struct KeyLockRoute {
     pub tables: Vec<KeyLockTable>,
     /// The text after FROM in both key queries, in the client's character set.
     pub(crate) from: FilterText,
-    lock: Vec<u8>,
+    lock_clause: Vec<u8>,
 }
 
 impl KeyLocks {
@@ -37,7 +37,7 @@ impl KeyLocks {
             shards,
             tables: self.tables.clone(),
             from,
-            lock: self.lock.words(args.text, args.tokens),
+            lock_clause: self.lock.words(args.text, args.tokens),
         }
     }
 }
@@ -49,16 +49,19 @@ impl KeyLockRoute {
     }
 
     /// A non-locking query for the keys of some rows that the statement will probably lock.
-    pub fn expected(&self) -> Vec<u8> {
-        self.query("", format!("LIMIT {NAMED_ROWS_MAX}").as_bytes())
+    pub fn expected_keys_query(&self) -> Vec<u8> {
+        self.query("", format!("LIMIT {KEYS_PER_CONDITION_MAX}").as_bytes())
     }
 
     /// A query for the keys of all rows that match the statement's conditions, with its locking clause.
-    pub fn used(&self) -> Vec<u8> {
+    pub fn used_keys_query(&self) -> Vec<u8> {
         // With only the key selected, a server would scan and lock the whole index of a small table.
         let references = self.tables.iter().filter(|t| t.is_reference);
-        let whole = String::from_iter(references.map(|t| format!(", {}.*", t.alias)));
-        self.query(&whole, &[NO_LIMIT.as_bytes(), b" ", &self.lock].concat())
+        let all_columns = String::from_iter(references.map(|t| format!(", {}.*", t.alias)));
+        self.query(
+            &all_columns,
+            &[NO_LIMIT.as_bytes(), b" ", &self.lock_clause].concat(),
+        )
     }
 
     fn query(&self, more_items: &str, tail: &[u8]) -> Vec<u8> {
@@ -68,7 +71,7 @@ impl KeyLockRoute {
     }
 
     /// A UTF-8 query that locks the given rows of `table`, or all of its rows if `rows` is `None`.
-    pub fn locking(&self, table: &KeyLockTable, rows: Option<&[String]>) -> Vec<u8> {
+    pub fn lock_query(&self, table: &KeyLockTable, rows: Option<&[String]>) -> Vec<u8> {
         let tail = match rows {
             Some(rows) => format!("WHERE {} LIMIT {}", table.key.any_of(rows), rows.len()),
             None => NO_LIMIT.to_string(),
@@ -76,7 +79,7 @@ impl KeyLockRoute {
         let name = table.name.quoted();
         let alias = &table.alias;
         let select = format!("SELECT * FROM {name} AS {alias} FORCE INDEX (PRIMARY) {tail} ");
-        [select.as_bytes(), &self.lock].concat()
+        [select.as_bytes(), &self.lock_clause].concat()
     }
 }
 
@@ -84,17 +87,17 @@ impl DirectLockPlan {
     /// Returns `None` if the statement must run as a gather, or fail with the gather's refusal.
     fn route(&self, cx: &RouteContext<'_>, may_gather: bool) -> Option<Operator> {
         let has_select_limit = cx.session.select_limit.is_some();
-        let is_exact = match self.repeatability {
+        let is_repeatable = match self.repeatability {
             Repeatability::Always => !has_select_limit,
             Repeatability::WithGapLocks => !has_select_limit && !cx.session.no_gap_locks,
             Repeatability::Uncertain => false,
         };
         let everywhere = || Operator::scatter(cx.catalog.shard_ids().into(), ScatterEffect::Lock);
-        if is_exact && self.is_reference_only {
+        if is_repeatable && self.is_reference_only {
             return Some(everywhere());
         }
         let shards = match self.on_shards.route(cx) {
-            Ok(Operator::One(shard)) if is_exact || !may_gather => Some([shard][..].into()),
+            Ok(Operator::One(shard)) if is_repeatable || !may_gather => Some([shard][..].into()),
             Ok(Operator::Scatter(route)) if !may_gather && route.effect == ScatterEffect::Read => {
                 Some(route.shards)
             }
@@ -103,8 +106,8 @@ impl DirectLockPlan {
         if let Some((keys, shards)) = self.by_keys.as_ref().zip(shards) {
             return Some(Operator::LockByKeys(Box::new(keys.route(shards, &cx.args))));
         }
-        let has_choice = self.has_limit || has_select_limit;
-        (self.is_reference_only && !may_gather && !has_choice).then(everywhere)
+        let is_limited = self.has_limit || has_select_limit;
+        (self.is_reference_only && !may_gather && !is_limited).then(everywhere)
     }
 }
 

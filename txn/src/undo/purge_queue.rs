@@ -40,11 +40,11 @@ const SWEEPS_PER_RETENTION: u32 = 4;
 /// Minimum interval between sweeps for lock records. The interval doubles while they find none.
 const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// Age of a transaction at which the sweep deletes its undo log.
-const ABANDONED: Duration = Duration::from_secs(600);
+const ABANDONED_AGE: Duration = Duration::from_secs(600);
 /// Maximum number of transactions per statement.
 const BATCH_SIZE: usize = 200;
 /// Maximum number of queued transactions. Recovery finds the rest.
-const WAITING_MAX: usize = 100_000;
+const QUEUED_MAX: usize = 100_000;
 
 /// A provisional branch whose transaction has committed.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ struct Batch {
 /// The purge queue of one shard. Queues are separate, so that a frozen shard does not delay the others.
 #[derive(Debug, Default)]
 struct ShardQueue {
-    new: Mutex<Batch>,
+    unsignalled: Mutex<Batch>,
     has_work: Notify,
     /// Transactions whose undo log has not been purged yet.
     pending: AtomicUsize,
@@ -101,11 +101,11 @@ impl PurgeQueue {
     /// Queues a branch. If the shard's queue is full, the branch is left to recovery.
     pub fn add(&self, branch: CommittedBranch) {
         let queue = self.queue(branch.shard);
-        let mut new = locked(&queue.new);
-        if new.gids.len() < WAITING_MAX {
-            new.gids.push(branch.gid.bytes());
+        let mut batch = locked(&queue.unsignalled);
+        if batch.gids.len() < QUEUED_MAX {
+            batch.gids.push(branch.gid.bytes());
             queue.pending.fetch_add(1, Ordering::Relaxed);
-            new.tables.extend(branch.tables);
+            batch.tables.extend(branch.tables);
             queue.has_work.notify_one();
         }
     }
@@ -156,30 +156,30 @@ impl PurgeQueue {
                 }
             }
         };
-        let every = SWEEP_INTERVAL.min(undo_log_retention / SWEEPS_PER_RETENTION);
-        tokio::join!(serve, self.sweep(shards, meta, peers, every));
+        let interval = SWEEP_INTERVAL.min(undo_log_retention / SWEEPS_PER_RETENTION);
+        tokio::join!(serve, self.sweep_loop(shards, meta, peers, interval));
     }
 
-    async fn sweep(
+    async fn sweep_loop(
         &self,
         shards: &ShardDirectory,
         meta: &dyn MetaService,
         peers: &Peers,
-        every: Duration,
+        interval: Duration,
     ) {
         let mut poll = peers
-            .shared_poll(PollTask::UndoSweep, every)
+            .shared_poll(PollTask::UndoSweep, interval)
             .skipping_first();
-        let mut swept = Instant::now();
+        let mut swept_at = Instant::now();
         let mut pause = SWEEP_INTERVAL_MIN;
         loop {
-            let until = pause.min(every.saturating_sub(swept.elapsed()));
-            pause = every.min(pause * 2 + SWEEP_INTERVAL_MIN);
-            let wanted = tokio::time::timeout(until, self.sweep_is_wanted.notified()).await;
-            let is_due = swept.elapsed() >= every;
-            let is_routine = is_due && wanted.is_err() && pause == every;
+            let timeout = pause.min(interval.saturating_sub(swept_at.elapsed()));
+            pause = interval.min(pause * 2 + SWEEP_INTERVAL_MIN);
+            let wanted = tokio::time::timeout(timeout, self.sweep_is_wanted.notified()).await;
+            let is_due = swept_at.elapsed() >= interval;
+            let is_routine = is_due && wanted.is_err() && pause == interval;
             if is_routine && poll.can_skip(SharedPoll::ANY_EPOCH).await {
-                swept = Instant::now();
+                swept_at = Instant::now();
                 supervisor::succeeded();
                 continue;
             }
@@ -191,15 +191,21 @@ impl PurgeQueue {
             };
             let sweeps = handles
                 .iter()
-                .filter(|(_, h)| h.login.has(Capability::UndoLog) && !h.health.is_down())
-                .map(|(name, h)| async move { (name, sweep(h.privileged_login(), scope).await) });
+                .filter(|(_, handle)| {
+                    handle.login.has(Capability::UndoLog) && !handle.health.is_down()
+                })
+                .map(|(name, handle)| async move {
+                    (name, sweep_shard(handle.privileged_login(), scope).await)
+                });
             let mut sweeps = stream::iter(sweeps).buffer_unordered(CONCURRENT_SWEEPS_MAX);
             while let Some((name, found)) = sweeps.next().await {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
                 match (found, shard) {
-                    (Ok(Swept::AbandonedLocks), _) => pause = Duration::ZERO,
+                    (Ok(SweepOutcome::AbandonedLocks), _) => pause = Duration::ZERO,
                     // The proxy that created the undo tables may be gone.
-                    (Ok(Swept::Clean), Some(shard)) => self.queue(shard).has_undo_log.notify_one(),
+                    (Ok(SweepOutcome::Clean), Some(shard)) => {
+                        self.queue(shard).has_undo_log.notify_one()
+                    }
                     (Ok(_), _) => {}
                     (Err(error), _) => {
                         all_swept = false;
@@ -210,7 +216,7 @@ impl PurgeQueue {
             }
             if is_due {
                 poll.record(SharedPoll::ANY_EPOCH, all_swept);
-                swept = Instant::now();
+                swept_at = Instant::now();
             }
             supervisor::succeeded();
             tokio::time::sleep(SWEEP_INTERVAL_MIN).await;
@@ -246,7 +252,7 @@ impl<'a> Purger<'a> {
             self.queue.has_undo_log.notified().await;
             lock_bypass::driver::run(self.login).await;
         };
-        tokio::join!(self.signal_outcome(), self.purge(meta), bypass);
+        tokio::join!(self.signal_loop(), self.purge_loop(meta), bypass);
     }
 
     /// Runs `work` on a cached connection, which is reused until it fails.
@@ -255,58 +261,57 @@ impl<'a> Purger<'a> {
         cached: &mut Option<ServerConn>,
         work: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
     ) -> Option<T> {
-        let conn = match cached.take().filter(|c| !c.dirty && !c.is_stale()) {
+        let conn = match cached.take().filter(|conn| !conn.dirty && !conn.is_stale()) {
             Some(conn) => Ok(conn),
             None => connect(&(self.login)()?).await,
         };
-        let done = match conn {
+        let result = match conn {
             Ok(conn) => work(cached.insert(conn)).await,
             Err(e) => Err(e),
         };
-        let failed = |error| {
-            tracing::debug!(%error, "cannot purge committed branches; leaving them to \
-            recovery")
-        };
-        done.map_err(failed).ok()
+        if let Err(error) = &result {
+            tracing::debug!(%error, "cannot purge committed branches; leaving them to recovery");
+        }
+        result.ok()
     }
 
-    async fn signal_outcome(&self) {
+    async fn signal_loop(&self) {
         let mut conn = None;
         loop {
             self.queue.has_work.notified().await;
-            let new = std::mem::take(&mut *locked(&self.queue.new));
+            let batch = std::mem::take(&mut *locked(&self.queue.unsignalled));
             let releasable = self.releasable.take();
-            let raise = &new.gids[..];
+            let raise = &batch.gids[..];
             let release = &releasable[..];
-            let give = async |c: &mut ServerConn| {
-                lock_records::signal_outcome(c, lock_records::COMMITTED, raise, release).await
+            let signal = async |conn: &mut ServerConn| {
+                lock_records::signal_outcome(conn, lock_records::COMMITTED, raise, release).await
             };
             // Retry once: the server may have just closed the idle connection.
-            if self.with_conn(&mut conn, give).await.is_none() {
+            if self.with_conn(&mut conn, signal).await.is_none() {
                 conn = None;
-                self.with_conn(&mut conn, give).await;
+                self.with_conn(&mut conn, signal).await;
             }
-            self.record_signalled(new);
+            self.record_signalled(batch);
             tokio::time::sleep(SIGNAL_INTERVAL).await;
         }
     }
 
-    fn record_signalled(&self, new: Batch) {
+    fn record_signalled(&self, batch: Batch) {
         let mut signalled = self.signalled.borrow_mut();
-        if signalled.gids.len() >= WAITING_MAX {
+        if signalled.gids.len() >= QUEUED_MAX {
             self.queue
                 .pending
-                .fetch_sub(new.gids.len(), Ordering::Relaxed);
-            self.releasable.borrow_mut().extend(new.gids);
-        } else if !new.gids.is_empty() {
-            signalled.gids.extend(new.gids);
-            signalled.tables.extend(new.tables);
+                .fetch_sub(batch.gids.len(), Ordering::Relaxed);
+            self.releasable.borrow_mut().extend(batch.gids);
+        } else if !batch.gids.is_empty() {
+            signalled.gids.extend(batch.gids);
+            signalled.tables.extend(batch.tables);
             self.has_signalled.notify_one();
             self.queue.has_undo_log.notify_one();
         }
     }
 
-    async fn purge(&self, meta: &dyn MetaService) {
+    async fn purge_loop(&self, meta: &dyn MetaService) {
         let has_jobs = || {
             let catalog = meta.watch().borrow().clone();
             !catalog.jobs.is_empty() || !catalog.reshards.is_empty()
@@ -314,32 +319,32 @@ impl<'a> Purger<'a> {
         // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
         let mut with_locks = BTreeSet::new();
         let mut conn = None;
-        let mut worked = Instant::now();
+        let mut last_success = Instant::now();
         loop {
             if with_locks.is_empty() {
                 self.has_signalled.notified().await;
-                worked = Instant::now();
+                last_success = Instant::now();
             }
             for _ in 0..BUSY_INTERVALS {
-                let before = self.signalled.borrow().gids.len();
+                let queued_before = self.signalled.borrow().gids.len();
                 tokio::time::sleep(PURGE_INTERVAL).await;
-                let now = self.signalled.borrow().gids.len();
-                if now == before || now >= BATCH_SIZE || has_jobs() {
+                let queued = self.signalled.borrow().gids.len();
+                if queued == queued_before || queued >= BATCH_SIZE || has_jobs() {
                     break;
                 }
             }
-            let new = self.signalled.take();
-            with_locks.extend(&new.gids);
+            let batch = self.signalled.take();
+            with_locks.extend(&batch.gids);
             let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
-            let work = async |c: &mut ServerConn| purge(c, &gids, &new).await;
-            if let Some(left) = self.with_conn(&mut conn, work).await {
-                with_locks = left;
-                worked = Instant::now();
+            let work = async |conn: &mut ServerConn| purge(conn, &gids, &batch).await;
+            if let Some(still_locked) = self.with_conn(&mut conn, work).await {
+                with_locks = still_locked;
+                last_success = Instant::now();
             }
             self.queue
                 .pending
-                .fetch_sub(new.gids.len(), Ordering::Relaxed);
-            if worked.elapsed() > FAILING_MAX || with_locks.len() > WAITING_MAX {
+                .fetch_sub(batch.gids.len(), Ordering::Relaxed);
+            if last_success.elapsed() > FAILING_MAX || with_locks.len() > QUEUED_MAX {
                 with_locks.clear();
             }
             let releasable = gids.into_iter().filter(|gid| !with_locks.contains(gid));
@@ -349,32 +354,32 @@ impl<'a> Purger<'a> {
     }
 }
 
-/// Deletes the undo log of the transactions in `new`, and the lock records of those `with_locks`. Returns the
-/// transactions that still have lock records.
+/// Deletes the undo log of the transactions in `batch`, and the lock records of those `with_locks`. Returns
+/// the transactions that still have lock records.
 async fn purge(
     conn: &mut ServerConn,
     with_locks: &[[u8; 16]],
-    new: &Batch,
+    batch: &Batch,
 ) -> Result<BTreeSet<[u8; 16]>, ShardError> {
     // Each commit would wait for the disk and a replica. Any part of the work may be committed alone.
     conn.run_write("START TRANSACTION").await?;
     let delete = async {
-        for gids in new.gids.chunks(BATCH_SIZE) {
-            match driver::purge_undo_log(conn, gids, &new.tables).await {
+        for gids in batch.gids.chunks(BATCH_SIZE) {
+            match driver::purge_undo_log(conn, gids, &batch.tables).await {
                 // An undo table is locked. That is left to recovery, and must not keep rows locked.
                 Err(ShardError::Server { .. }) => break,
                 other => other?,
             }
         }
-        let mut left = BTreeSet::new();
+        let mut still_locked = BTreeSet::new();
         for gids in with_locks.chunks(BATCH_SIZE) {
-            left.extend(lock_records::remove(conn, gids).await?);
+            still_locked.extend(lock_records::remove(conn, gids).await?);
         }
-        Ok(left)
+        Ok(still_locked)
     };
-    let left = delete.await;
+    let still_locked = delete.await;
     conn.run("COMMIT").await?;
-    left
+    still_locked
 }
 
 /// What a sweep does besides removing abandoned lock records.
@@ -385,13 +390,13 @@ struct SweepScope {
 }
 
 /// What a sweep has found on a shard.
-enum Swept {
+enum SweepOutcome {
     NoUndoLog,
     Clean,
     AbandonedLocks,
 }
 
-async fn sweep(login: &Login, scope: SweepScope) -> Result<Swept, ShardError> {
+async fn sweep_shard(login: &Login, scope: SweepScope) -> Result<SweepOutcome, ShardError> {
     let mut conn = connect(login).await?;
     // Without a table list, the statement waits for no transaction.
     if scope.flushes_tables
@@ -400,19 +405,19 @@ async fn sweep(login: &Login, scope: SweepScope) -> Result<Swept, ShardError> {
         tracing::warn!(%error, "cannot close a table with a broken trigger; run FLUSH TABLES on the shard");
     }
     if !has_undo_tables(&mut conn).await? {
-        return Ok(Swept::NoUndoLog);
+        return Ok(SweepOutcome::NoUndoLog);
     }
     conn.require_writable().await?;
     let had_locks = lock_records::sweep(&mut conn).await?;
     if scope.purges_undo_tables {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED));
+        let before = Gid::first_after(now.unwrap_or_default().saturating_sub(ABANDONED_AGE));
         driver::purge_abandoned(&mut conn, before.bytes()).await?;
         retention::remove_unneeded(&mut conn).await?;
     }
     Ok(if had_locks {
-        Swept::AbandonedLocks
+        SweepOutcome::AbandonedLocks
     } else {
-        Swept::Clean
+        SweepOutcome::Clean
     })
 }

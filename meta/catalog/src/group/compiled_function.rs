@@ -7,9 +7,9 @@ pub use partition_keys::{MovedKeys, PartitionKeys};
 use super::InvalidSharding;
 use super::{Bounds, Partition};
 use crate::function::{BoundLiteral, FunctionKind, NoPartition, RangeBound};
+use crate::hash_slot::{SLOTS, slot_of};
 use crate::key::{HashText, KeyType, KeyUsage, KeyValue};
 use crate::model::ShardId;
-use crate::slot::{SLOTS, slot_of};
 use smallvec::SmallVec;
 
 /// A compiled sharding function, which maps a key to its partition and shard.

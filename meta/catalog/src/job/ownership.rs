@@ -188,7 +188,7 @@ impl Catalog {
             owner: job.owner,
             state: job.state,
         });
-        let jobs = jobs.chain(self.provisioning_jobs().map(|(lease, ..)| lease));
+        let jobs = jobs.chain(self.provisioning_jobs().map(|job| job.lease));
         let jobs = jobs.chain(self.backups.leases());
         jobs.chain(self.reshards.iter().map(|(id, reshard)| JobLease {
             id: *id,
@@ -222,8 +222,8 @@ impl Catalog {
         if let JobTransition::TakeOver { instead_of, .. } = transition {
             self.check_job_owner(id, instead_of)?;
         }
-        if let Some((lease, ..)) = self.provisioning_job(id) {
-            return self.transition_provisioning(lease, transition);
+        if let Some(job) = self.provisioning_job(id) {
+            return self.transition_provisioning(job.lease, transition);
         }
         if self.backups.jobs.contains_key(&id) {
             return self.backups.transition(id, transition);

@@ -35,19 +35,35 @@ impl Instance {
     }
 }
 
+/// An unfinished job that copies a primary's data to a replica.
+#[derive(Debug)]
+pub struct ProvisioningJob<'c> {
+    /// The job's id, owner and state.
+    pub lease: JobLease,
+    /// The shard whose primary is copied.
+    pub shard: &'c Shard,
+    /// The instance that receives the copy.
+    pub target: &'c Instance,
+}
+
 impl Catalog {
     /// Returns the unfinished provisioning jobs, each with its shard and instance.
-    pub fn provisioning_jobs(&self) -> impl Iterator<Item = (JobLease, &Shard, &Instance)> {
+    pub fn provisioning_jobs(&self) -> impl Iterator<Item = ProvisioningJob<'_>> {
         self.shards.values().flat_map(|shard| {
             let replicas = shard.replicas().iter();
-            replicas
-                .filter_map(move |replica| Some((replica.provisioning_lease()?, shard, replica)))
+            replicas.filter_map(move |replica| {
+                Some(ProvisioningJob {
+                    lease: replica.provisioning_lease()?,
+                    shard,
+                    target: replica,
+                })
+            })
         })
     }
 
     /// Looks up an unfinished provisioning job.
-    pub fn provisioning_job(&self, id: JobId) -> Option<(JobLease, &Shard, &Instance)> {
-        self.provisioning_jobs().find(|(lease, ..)| lease.id == id)
+    pub fn provisioning_job(&self, id: JobId) -> Option<ProvisioningJob<'_>> {
+        self.provisioning_jobs().find(|job| job.lease.id == id)
     }
 
     /// Returns true for an unfinished job that reports a [`CopyProgress`].
@@ -85,7 +101,7 @@ impl Catalog {
     ) -> Result<(), Rejected> {
         let found = self
             .provisioning_job(job)
-            .map(|(_, shard, instance)| (shard.id, instance.id));
+            .map(|found| (found.shard.id, found.target.id));
         let (shard, id) = found.ok_or_else(|| Rejected::Missing(format!("job {}", job.0)))?;
         let shard = self.shard_mut(shard)?;
         if !matches!(state, InstanceState::Provisioning { .. }) {

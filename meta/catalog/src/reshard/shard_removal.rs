@@ -28,7 +28,7 @@ pub fn claims_on(job: JobId) -> TableName {
     TableName::new("", format!("claims on resharding job {}", job.0))
 }
 
-fn has_rows_on(table: &Table, shard: ShardId) -> bool {
+fn is_placed_on(table: &Table, shard: ShardId) -> bool {
     match &table.placement {
         Placement::Single(s) | Placement::View(s) => *s == shard,
         Placement::Reference => false,
@@ -59,20 +59,20 @@ impl Catalog {
     /// Returns the tables, other than reference tables, that are stored on a shard, in name order.
     pub fn tables_only_on(&self, shard: ShardId) -> impl Iterator<Item = &Table> {
         let tables = self.tables.values().map(|t| &**t);
-        tables.filter(move |t| has_rows_on(t, shard))
+        tables.filter(move |t| is_placed_on(t, shard))
     }
 
     /// Returns true while the shard is being removed.
     pub fn is_leaving(&self, shard: ShardId) -> bool {
-        let mut all = self.reshards.values();
-        all.any(|r| r.spec.leaves.contains(&shard))
+        let mut jobs = self.reshards.values();
+        jobs.any(|job| job.spec.leaves.contains(&shard))
     }
 
     /// Returns true while the sessions that use a leaving shard are being closed. No new session may start
     /// there.
     pub(crate) fn is_detaching(&self, shard: ShardId) -> bool {
-        let mut all = self.reshards.values();
-        all.any(|r| r.phase == ReshardPhase::Buffering && r.spec.leaves.contains(&shard))
+        let mut jobs = self.reshards.values();
+        jobs.any(|job| job.phase == ReshardPhase::Buffering && job.spec.leaves.contains(&shard))
     }
 
     /// Returns the shard that holds the named locks (GET_LOCK) of all sessions, regardless of their database.
@@ -88,8 +88,8 @@ impl Catalog {
             .shards
             .values()
             .filter(|s| s.has(Capability::NativeSql));
-        let any = native.clone().any(is_open);
-        let open = native.filter(move |s| !any || is_open(s));
+        let has_open_shard = native.clone().any(is_open);
+        let open = native.filter(move |s| !has_open_shard || is_open(s));
         open.map(|s| s.id)
     }
 

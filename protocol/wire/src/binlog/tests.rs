@@ -52,9 +52,16 @@ fn keys_are_found_among_values_of_every_type() {
     assert_eq!(row[1], integer(16_777_211, 3));
     assert_eq!(row[2], format!("{:?}", FieldValue::Bytes(b"h\xe9")));
     assert_eq!(row[3], format!("{:?}", FieldValue::Bytes(b"ab")));
-    assert_eq!(row[4], "Date(2026, 12, 17)");
-    assert_eq!(row[5], "DateTime((2026, 1, 2), (3, 4, 5), 678000)");
-    assert_eq!(row[6], "Timestamp(1767323045, 123456)");
+    assert_eq!(
+        row[4],
+        "Date(BinlogDate { year: 2026, month: 12, day: 17 })"
+    );
+    assert_eq!(
+        row[5],
+        "DateTime(BinlogDate { year: 2026, month: 1, day: 2 }, \
+         BinlogTime { hour: 3, minute: 4, second: 5, micros: 678000 })"
+    );
+    assert_eq!(row[6], "Timestamp { seconds: 1767323045, micros: 123456 }");
     assert_eq!(row[17], format!("{:?}", FieldValue::Bytes(b"chr")));
     assert_eq!((&*row[18], &*row[19]), (&*integer(255, 1), "Null"));
 }

@@ -41,19 +41,19 @@ pub struct PrepareOk {
 impl PrepareOk {
     /// Decodes the first payload of the response.
     pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
-        let mut r = Reader::new(payload);
-        if r.u8("prepare header")? != 0 {
+        let mut reader = Reader::new(payload);
+        if reader.u8("prepare header")? != 0 {
             return Err(Malformed("prepare header"));
         }
-        let id = r.u32("statement id")?;
-        let columns = r.u16("columns")?;
-        let params = r.u16("parameters")?;
-        r.u8("filler")?;
+        let id = reader.u32("statement id")?;
+        let columns = reader.u16("columns")?;
+        let params = reader.u16("parameters")?;
+        reader.u8("filler")?;
         Ok(Self {
             id,
             columns,
             params,
-            warnings: r.u16("warnings").unwrap_or(0),
+            warnings: reader.u16("warnings").unwrap_or(0),
         })
     }
 }
@@ -72,14 +72,14 @@ impl Prepared {
         head.extend_from_slice(&id.to_le_bytes());
         head.extend_from_slice(&(self.columns.len() as u16).to_le_bytes());
         head.extend_from_slice(&(self.params.len() as u16).to_le_bytes());
-        head.push(0);
+        head.push(0); // Filler.
         head.extend_from_slice(&self.warnings.to_le_bytes());
         put_packet(out, seq, &head);
-        for list in [&self.params, &self.columns] {
-            for def in list {
-                put_packet(out, seq, def);
+        for definitions in [&self.params, &self.columns] {
+            for definition in definitions {
+                put_packet(out, seq, definition);
             }
-            if !list.is_empty() && !deprecate_eof {
+            if !definitions.is_empty() && !deprecate_eof {
                 let mut eof = Vec::new();
                 put_eof(&mut eof, 0, status);
                 put_packet(out, seq, &eof);
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn response_has_the_eofs_that_the_client_expects() {
-        let p = Prepared {
+        let prepared = Prepared {
             id: 3,
             params: vec![vec![1]],
             columns: vec![vec![2], vec![3]],
@@ -103,7 +103,7 @@ mod tests {
         for (deprecate, packets) in [(true, 4), (false, 6)] {
             let mut out = Vec::new();
             let mut seq = 1;
-            p.encode(&mut out, &mut seq, 9, deprecate, 2);
+            prepared.encode(&mut out, &mut seq, 9, deprecate, 2);
             assert_eq!(seq, 1 + packets);
             let ok = PrepareOk::decode(&out[4..16]).unwrap();
             assert_eq!(

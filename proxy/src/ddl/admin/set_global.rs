@@ -52,10 +52,15 @@ const RESULT_NEUTRAL_PREFIXES: [&str; 13] = [
 ];
 
 /// Sets the variables on the first shard, which validates the values, and then on the others.
-pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>) -> ExecResult {
+pub(crate) async fn run(
+    session: &mut Session,
+    assignments: &[Assignment],
+    run: Run<'_>,
+) -> ExecResult {
     let mut names = Vec::new();
-    for a in list {
-        let SetTarget::Session(name) = &a.target else {
+    for assignment in assignments {
+        // The parser of SET GLOBAL uses this target for global variables too.
+        let SetTarget::Session(name) = &assignment.target else {
             continue;
         };
         let is_plain = name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
@@ -70,7 +75,7 @@ pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>
             return Err(AdminError::GlobalClusterSetting { variable }.into());
         }
         // `x = @@global.x` changes nothing, so there is nothing to refuse or to store.
-        let value = run.text.get(a.value.clone()).unwrap_or_default();
+        let value = run.text.get(assignment.value.clone()).unwrap_or_default();
         if !value.eq_ignore_ascii_case(format!("@@global.{name}").as_bytes()) {
             names.push(name.clone());
         }
@@ -85,7 +90,9 @@ pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>
     let values = executor.set_on_first(first, &names, &text).await?;
     // An expression is evaluated once: `x = @@global.x + 1` must not add to a value that a shard has
     // already received from the catalog.
-    let is_computed = list.iter().any(|a| a.kind == SetValueKind::Expression);
+    let is_computed = assignments
+        .iter()
+        .any(|assignment| assignment.kind == SetValueKind::Expression);
     let computed = is_computed.then(|| values.clone());
     if !values.is_empty() {
         executor.propose(Command::SetGlobals { values }).await?;
@@ -94,9 +101,9 @@ pub(crate) async fn run(session: &mut Session, list: &[Assignment], run: Run<'_>
         if let Err(error) = executor.set_on(shard, &text, computed.as_ref()).await {
             // The account synchronization task applies the stored values later.
             let shard = run.catalog.shard_name(shard);
-            let text =
+            let warning =
                 format!("shard {shard} will get the setting when it is reachable again: {error}");
-            executor.notes.add_warning(text);
+            executor.notes.add_warning(warning);
         }
     }
     let DdlExecutor { ok, notes, .. } = executor;
@@ -126,10 +133,10 @@ impl DdlExecutor<'_> {
     ) -> Result<BTreeMap<String, String>, ExecError> {
         let mut conn = self.connect_privileged(shard).await?;
         for name in names {
-            let is_harmless = RESULT_NEUTRAL_PREFIXES
+            let is_result_neutral = RESULT_NEUTRAL_PREFIXES
                 .iter()
                 .any(|prefix| name.starts_with(prefix));
-            if !is_harmless && conn.has_session_scope(name).await? {
+            if !is_result_neutral && conn.has_session_scope(name).await? {
                 let variable = name.clone();
                 return Err(AdminError::GlobalSessionDefault { variable }.into());
             }

@@ -15,7 +15,7 @@ use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::bind::reference_locks::KeyLockRoute;
-use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
+use router::plan::locking::key_literals::{KEYS_PER_CONDITION_MAX, KeyLiterals};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::resultset::RowFormat;
 
@@ -98,7 +98,7 @@ async fn expected_rows(
         if !sources.try_acquire(&route.shards).await {
             return Ok(KeysByTable::new());
         }
-        let found = read_keys(&mut sources, route, &route.expected(), time, run).await;
+        let found = read_keys(&mut sources, route, &route.expected_keys_query(), time, run).await;
         sources.abandon().await;
         // The statement itself will report any server error.
         Ok(found.unwrap_or_default())
@@ -115,7 +115,7 @@ async fn used_rows(
     let time = time_of(&session.client, run);
     run_steps(session, None, async |sources| {
         let mut sources = sources.for_client_text();
-        let mut found = read_keys(&mut sources, route, &route.used(), time, run).await?;
+        let mut found = read_keys(&mut sources, route, &route.used_keys_query(), time, run).await?;
         found.retain(|(_, n), _| route.tables[*n].is_reference);
         Ok(found)
     })
@@ -174,12 +174,12 @@ async fn lock(
         // Apply the session's own lock wait timeouts.
         sources.use_session_settings(true);
         for ((shard, n), rows) in rows {
-            let locking = |keys: Option<&[String]>| route.locking(&route.tables[*n], keys);
+            let locking = |keys: Option<&[String]>| route.lock_query(&route.tables[*n], keys);
             let selects = match rows {
                 RowKeys::WholeTable => vec![locking(None)],
                 RowKeys::Listed(keys) => {
                     let keys = Vec::from_iter(keys.iter().cloned());
-                    let parts = keys.chunks(NAMED_ROWS_MAX as usize);
+                    let parts = keys.chunks(KEYS_PER_CONDITION_MAX as usize);
                     parts.map(|keys| locking(Some(keys))).collect()
                 }
             };

@@ -41,7 +41,7 @@ use errors::ReadError;
 use errors::number::{ER_CUT_VALUE_GROUP_CONCAT, ER_OUT_OF_SORTMEMORY, ER_WRONG_FIELD_WITH_GROUP};
 use router::bind::limit::RowLimit;
 use router::bind::merge::MergeRoute;
-use router::plan::locking::key_literals::NAMED_ROWS_MAX;
+use router::plan::locking::key_literals::KEYS_PER_CONDITION_MAX;
 use router::plan::select::merge::ColumnAt;
 use shard::{ServerConn, StreamEnd};
 use wire::caps::SERVER_STATUS_IN_TRANS;
@@ -122,7 +122,7 @@ pub(crate) async fn lock_first_rows(
 ) -> Result<Option<Vec<(ShardId, String)>>, ExecError> {
     let first = route.first_locked.as_ref();
     let has_order = !route.keys.is_empty() || run.plan.flags.skips_locked;
-    let Some(first) = first.filter(|f| f.rows <= NAMED_ROWS_MAX && has_order) else {
+    let Some(first) = first.filter(|f| f.rows <= KEYS_PER_CONDITION_MAX && has_order) else {
         return Ok(None);
     };
     // Only a server that has all tied rows can decide which of them come first.

@@ -3,7 +3,7 @@
 
 use super::MergeRoute;
 use crate::bind::args::Args;
-use crate::plan::locking::key_literals::NAMED_ROWS_MAX;
+use crate::plan::locking::key_literals::KEYS_PER_CONDITION_MAX;
 use crate::plan::select::merge::locking_read::LockedClauses;
 use crate::plan::select::merge::{Merge, SortedColumn};
 use sql::splice::excerpt;
@@ -48,7 +48,9 @@ impl Merge {
         }
         let after = args.text.get(self.tail.limit?.bytes(args.tokens).end..)?;
         let before = route.text.strip_suffix(after)?;
-        let table = self.locked_table(args).filter(|_| rows <= NAMED_ROWS_MAX);
+        let table = self
+            .locked_table(args)
+            .filter(|_| rows <= KEYS_PER_CONDITION_MAX);
         Some(LockProbe {
             rows,
             table: table.map(Box::new),

@@ -251,7 +251,7 @@ impl Planner<'_> {
             })?;
         }
         self.check_views(analysis, &staged.targets, why)?;
-        self.check_foreign_actions(analysis, &staged.targets, why)?;
+        self.check_foreign_key_actions(analysis, &staged.targets, why)?;
         if !staged.returning || delete_returning::can_return(self.text, self.tokens) {
             return self.check_reads(staged, analysis, why);
         }

@@ -6,7 +6,7 @@ use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 
 /// Maximum rows in one condition. With too many ranges, servers fall back to a full table scan.
-pub const NAMED_ROWS_MAX: u64 = 1_000;
+pub const KEYS_PER_CONDITION_MAX: u64 = 1_000;
 
 /// Columns of one table whose values can be written as exact literals.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,12 +52,12 @@ impl KeyLiterals {
 
     /// Validates literals returned by a server for use in a statement. Rejects NULL, and dates with zero
     /// parts, which sql_mode may forbid.
-    pub fn checked(written: &[u8]) -> Option<String> {
-        let text = std::str::from_utf8(written).ok()?;
+    pub fn checked(literals: &[u8]) -> Option<String> {
+        let text = std::str::from_utf8(literals).ok()?;
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "_ ',.:-".contains(c);
         let has_zeros = ["'0000-", "-00-", "-00'", "-00 "]
             .iter()
-            .any(|z| text.contains(z));
+            .any(|zero_part| text.contains(zero_part));
         let is_null = text.is_empty() || text == "''";
         (text.chars().all(is_plain) && !has_zeros && !is_null).then(|| text.to_string())
     }
@@ -65,13 +65,13 @@ impl KeyLiterals {
     /// The condition that matches `rows`. It uses OR because MariaDB converts a long IN list to a join, which
     /// may read other rows.
     pub(crate) fn any_of(&self, rows: &[String]) -> String {
-        let one = |row: &String| {
+        let row_condition = |row: &String| {
             let pairs = self.columns.iter().zip(row.split(','));
             Vec::from_iter(pairs.map(|(column, value)| format!("{column} = {value}"))).join(" AND ")
         };
         match rows {
             [] => "FALSE".to_string(),
-            _ => Vec::from_iter(rows.iter().map(one)).join(" OR "),
+            _ => Vec::from_iter(rows.iter().map(row_condition)).join(" OR "),
         }
     }
 }

@@ -9,7 +9,7 @@ use errors::ReadError;
 use router::Refusal;
 use router::bind::gather::reference_row_locks::ReferenceRowLocker;
 use router::bind::gather::schedule::TableRead;
-use router::plan::locking::key_literals::{KeyLiterals, NAMED_ROWS_MAX};
+use router::plan::locking::key_literals::{KEYS_PER_CONDITION_MAX, KeyLiterals};
 use std::collections::HashSet;
 use wire::resultset::RowFormat;
 
@@ -40,7 +40,7 @@ pub(super) async fn lock_same_rows<'r>(
         };
         let mut locked = tried.clone();
         for shard in read.copied.also_locked_on.chunks(1) {
-            for rows in std::mem::take(&mut locked).chunks(NAMED_ROWS_MAX as usize) {
+            for rows in std::mem::take(&mut locked).chunks(KEYS_PER_CONDITION_MAX as usize) {
                 let select = free.by_key(rows);
                 let query = ShardQuery::new(shard, &select);
                 locked.extend(keys(sources, read, query, 0).await?.0?);

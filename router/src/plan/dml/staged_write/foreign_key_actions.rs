@@ -4,6 +4,7 @@
 use crate::Refusal;
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, Block};
+use crate::analyze::instance::TableInstanceId;
 use crate::plan::Planner;
 use catalog::definition::{Action, ForeignKey};
 use catalog::{SameName, Table};
@@ -13,18 +14,24 @@ use sqlparser::ast::{BinaryOperator, Expr};
 use std::sync::Arc;
 
 impl Planner<'_> {
-    pub(super) fn check_foreign_actions(
+    pub(super) fn check_foreign_key_actions(
         self,
         analysis: Option<&Analysis<'_>>,
         targets: &[Arc<Table>],
         why: &str,
     ) -> Result<(), Refusal> {
-        let in_subquery = |a: &Analysis<'_>| {
-            let mut blocks = a.blocks.iter();
-            blocks.any(|b| targets.iter().any(|t| reads_others_children(a, b, t)))
+        let in_subquery = |analysis: &Analysis<'_>| {
+            let mut blocks = analysis.blocks.iter();
+            blocks.any(|block| {
+                targets
+                    .iter()
+                    .any(|t| reads_children_of_other_rows(analysis, block, t))
+            })
         };
         if self.deletes()
-            && (targets.iter().any(|t| self.names_own_reference(t))
+            && (targets
+                .iter()
+                .any(|t| self.names_self_referencing_column(t))
                 || analysis.is_some_and(in_subquery))
         {
             let block = "it reads data that foreign key actions change during the DELETE; SELECT the keys \
@@ -37,11 +44,12 @@ impl Planner<'_> {
     }
 
     /// True if the statement names a column that a self-referencing foreign key sets when a row is deleted.
-    fn names_own_reference(self, table: &Table) -> bool {
+    fn names_self_referencing_column(self, table: &Table) -> bool {
         let keys = keys_with_delete_action(table, table).filter(|k| k.on_delete != Action::Cascade);
-        let set: Vec<&String> = keys.flat_map(|k| &k.columns).collect();
+        let updated_columns: Vec<&String> = keys.flat_map(|k| &k.columns).collect();
         let mut names = self.tokens.iter().filter_map(|t| name_of(self.text, *t));
-        !set.is_empty() && names.any(|name| set.iter().any(|c| c.is_name(&name)))
+        !updated_columns.is_empty()
+            && names.any(|name| updated_columns.iter().any(|c| c.is_name(&name)))
     }
 }
 
@@ -55,40 +63,62 @@ fn keys_with_delete_action<'t>(
 }
 
 /// True for a subquery correlated with `parent` that may read the child rows of a different parent row.
-fn reads_others_children(analysis: &Analysis<'_>, block: &Block<'_>, parent: &Table) -> bool {
-    let is_parent = |i: usize| {
-        analysis.instances[i]
+fn reads_children_of_other_rows(
+    analysis: &Analysis<'_>,
+    block: &Block<'_>,
+    parent: &Table,
+) -> bool {
+    let is_parent = |instance: TableInstanceId| {
+        analysis.instances[instance]
             .table()
             .is_some_and(|t| t.id == parent.id)
     };
     let outer = block.query.map_or(&[][..], |q| &analysis.queries[q].outer);
-    let is_bound = |child: usize, key: &ForeignKey| {
-        key.columns
+    if !outer.iter().any(|instance| is_parent(*instance)) {
+        return false;
+    }
+    block.instances.iter().any(|&instance| {
+        // If the target table itself is read again, that happens before any row is deleted.
+        let table = analysis.instances[instance].table();
+        let Some(child) = table.filter(|table| table.id != parent.id) else {
+            return false;
+        };
+        let keys: Vec<_> = keys_with_delete_action(child, parent).collect();
+        let is_correlated = keys
             .iter()
-            .zip(&key.referred)
-            .all(|(own, referred)| {
-                let mut conditions = block.expressions().into_iter().filter_map(equated);
-                conditions.any(|mut sides| {
-                    sides.sort_by_key(|(i, _)| *i != child);
-                    let [(i, left), (o, right)] = sides;
-                    i == child && own.is_name(left) && outer.contains(&o) && referred.is_name(right)
-                })
-            })
-    };
-    outer.iter().any(|i| is_parent(*i))
-        && block.instances.iter().any(|i| {
-            // If the target table itself is read again, that happens before any row is deleted.
-            let child = analysis.instances[*i].table().filter(|t| t.id != parent.id);
-            let keys: Vec<_> = child
-                .into_iter()
-                .flat_map(|t| keys_with_delete_action(t, parent))
-                .collect();
-            !keys.is_empty() && !keys.iter().any(|key| is_bound(*i, key))
-        })
+            .any(|key| is_correlated_by(block, instance, outer, key));
+        !keys.is_empty() && !is_correlated
+    })
 }
 
-/// The instances and columns of `a = b`.
-fn equated<'p>(expr: &'p AnalyzedExpr<'_>) -> Option<[(usize, &'p str); 2]> {
+/// True if `block` equates each column of `key` in `child` with the referenced column of an `outer` table.
+fn is_correlated_by(
+    block: &Block<'_>,
+    child: TableInstanceId,
+    outer: &[TableInstanceId],
+    key: &ForeignKey,
+) -> bool {
+    let mut column_pairs = key.columns.iter().zip(&key.referred);
+    column_pairs.all(|(column, referenced)| {
+        let mut equalities = block.expressions().into_iter().filter_map(equated_columns);
+        equalities.any(|mut sides| {
+            sides.sort_by_key(|side| side.instance != child);
+            let [child_side, outer_side] = sides;
+            child_side.instance == child
+                && column.is_name(child_side.column)
+                && outer.contains(&outer_side.instance)
+                && referenced.is_name(outer_side.column)
+        })
+    })
+}
+
+struct EqualitySide<'p> {
+    instance: TableInstanceId,
+    column: &'p str,
+}
+
+/// The sides of `a = b`, if both are table columns.
+fn equated_columns<'p>(expr: &'p AnalyzedExpr<'_>) -> Option<[EqualitySide<'p>; 2]> {
     let Expr::BinaryOp {
         left,
         op: BinaryOperator::Eq,
@@ -104,7 +134,10 @@ fn equated<'p>(expr: &'p AnalyzedExpr<'_>) -> Option<[(usize, &'p str); 2]> {
             .get(n)
             .filter(|_| is_name(left) && is_name(right))?;
         match column.binding {
-            Binding::Instance(i) => Some((i, column.name.last()?.value.as_str())),
+            Binding::Instance(instance) => Some(EqualitySide {
+                instance,
+                column: column.name.last()?.value.as_str(),
+            }),
             _ => None,
         }
     };
