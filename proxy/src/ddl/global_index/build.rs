@@ -2,7 +2,7 @@
 //! turn out to have duplicates is dropped, so that every key in the catalog holds.
 
 use crate::ddl::DdlExecutor;
-use crate::ddl::job::ownership::message;
+use crate::ddl::job::ownership::{LeftoverIndexTables, message};
 use crate::ddl::job::progress::{ActiveJob, is_transient};
 use crate::ddl::lock::ddl_lock::DdlLock;
 use crate::registry::Kill;
@@ -49,15 +49,6 @@ fn interruption(job: &ActiveJob, why: &str) -> ExecError {
     let job = job.id.0;
     let progress = format!("building global indexes: {why}");
     DdlError::JobInterrupted { job, progress }.into()
-}
-
-/// What cancelling a job does with the index tables that abandoning it would leave over.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LeftoverIndexTables {
-    /// Leaves them, since the job may continue.
-    Keep,
-    /// Drops them.
-    Discard,
 }
 
 impl DdlExecutor<'_> {

@@ -3,7 +3,6 @@
 
 use crate::config::DDL_TIMEOUT;
 use crate::ddl::DdlExecutor;
-use crate::ddl::global_index::build::LeftoverIndexTables;
 use crate::ddl::lock::ddl_lock;
 use crate::exec::Run;
 use crate::exec::transaction::cross_shard_write::common_time;
@@ -20,6 +19,15 @@ use sql::ddl::Ddl;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
+
+/// What cancelling a job does with the index tables that abandoning it would leave over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeftoverIndexTables {
+    /// Leaves them, since the job may continue.
+    Keep,
+    /// Drops them.
+    Discard,
+}
 
 /// Describes a statement and its session for the jobs that it starts. `is_repeatable` is false if repeating
 /// the statement after a takeover could discard what applications have written in the meantime.
