@@ -2,15 +2,15 @@
 //! health checks and calls between proxies must not wait for.
 
 mod base_copy;
+mod binlog_checks;
 mod context;
 mod cut;
 mod manifest_writer;
-mod physical;
+mod physical_copy;
 mod postgres;
 mod recorder;
 mod schedule;
 mod segment;
-mod settings;
 
 pub use context::{BackupConfig, BackupContext};
 

@@ -5,7 +5,8 @@
 //! those GTIDs. A *backup* is a restore point that has the base copies; the *archive* adds further points,
 //! each with the binlog since the one before. See `docs/decisions/backup.md`.
 //!
-//! [`manifest`], [`timeline`] and `binlog` have no I/O. [`job`] runs in a proxy, and [`restore`] needs none.
+//! [`manifest`], [`restore_points`] and `binlog` have no I/O. [`job`] runs in a proxy, and [`restore`]
+//! needs none.
 
 mod binlog;
 mod dump_format;
@@ -18,7 +19,7 @@ pub mod postgres;
 mod progress;
 pub mod repository;
 pub mod restore;
-pub mod timeline;
+pub mod restore_points;
 
 pub use error::BackupError;
 pub use progress::TransferProgress;

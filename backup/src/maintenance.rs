@@ -3,7 +3,7 @@
 use crate::error::{BackupError, refused};
 use crate::progress::TransferProgress;
 use crate::repository::{ManifestList, Repository};
-use crate::timeline::{Retention, Timeline};
+use crate::restore_points::{Retention, Timeline};
 use stats::UtcTimestamp;
 use std::collections::BTreeMap;
 

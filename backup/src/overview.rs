@@ -3,7 +3,7 @@
 use crate::error::{BackupError, refused};
 use crate::manifest::{Manifest, ManifestKind};
 use crate::repository::Repository;
-use crate::timeline::Timeline;
+use crate::restore_points::Timeline;
 use catalog::backup::{BackupMethod, BackupSchedule};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -16,7 +16,7 @@ use crate::error::{BackupError, failed, refused};
 use crate::manifest::{BaseCopy, RestorePoint, StoredFile};
 use crate::progress::TransferProgress;
 use crate::repository::{ManifestList, Repository};
-use crate::timeline::{PointChoice, PointPlan, ShardChain, Timeline};
+use crate::restore_points::{PointChoice, PointPlan, ShardChain, Timeline};
 use catalog::backup::BackupMethod;
 use catalog::{Capability, ShardId, State};
 use chrono::{DateTime, NaiveDateTime};

@@ -35,12 +35,12 @@ async fn start(what: &str) -> Nodes {
         let node = MetaNode::start(id, &dir.join(id.to_string()), Some(http))
             .await
             .unwrap();
-        let port = meta::serve::Port {
+        let port = meta::listener::Port {
             tokens: vec![TOKEN.to_string()],
             address: address.clone(),
             tls: None,
         };
-        tokio::spawn(meta::serve::serve(node.clone(), listener, port));
+        tokio::spawn(meta::listener::serve(node.clone(), listener, port));
         if id == 1 {
             node.bootstrap(&address).await.unwrap();
         } else {

@@ -7,11 +7,11 @@ mod api;
 pub mod disk;
 pub mod encoding;
 mod leases;
+pub mod listener;
 mod node;
 mod probes;
 pub mod raft;
 pub mod run;
-pub mod serve;
 mod service;
 
 pub use node::{MetaNode, NodeStartError};

@@ -1,6 +1,6 @@
 //! Runs a metadata node as a separate process: startup, bootstrapping or joining a service, and shutdown.
 
-use crate::serve::{Port, serve};
+use crate::listener::{Port, serve};
 use crate::{MetaNode, NodeStartError};
 use meta_client::http::{Http, HttpSetupError};
 use meta_client::token::TokenFile;

@@ -9,7 +9,7 @@ use crate::resharded_tables::{ReshardState, ReshardedTables};
 use catalog::{Catalog, ShardId, Table, TableName};
 use peers::call::TableBits;
 use router::analyze::routine::StoredWrites;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::parse::statement_flags::StoredCalls;
 use router::plan::select::strategy::Strategies;
 use router::{

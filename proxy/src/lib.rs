@@ -8,7 +8,6 @@
 mod audited_dml;
 mod auth;
 mod auto_increment;
-mod buffers;
 mod cached_plan;
 mod catalog_diff;
 mod command;
@@ -22,6 +21,7 @@ mod exec;
 mod gauges;
 mod history_collector;
 mod idle_connections;
+mod input_budget;
 mod listener;
 mod login_throttle;
 mod metrics;

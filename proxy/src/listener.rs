@@ -6,13 +6,13 @@ mod proxy_protocol;
 pub(crate) use balancer::ClientBalancer;
 
 use crate::auth::handshake;
-use crate::buffers::BufferShare;
 use crate::command::job_session;
 use crate::deadlocks;
+use crate::input_budget::BufferShare;
 use crate::process_state::Shared;
 use crate::session::client_io::ClientIo;
 use crate::session::{Session, err_packet};
-use crate::worker::{Worker, batching};
+use crate::worker::{Worker, batch_scheduling};
 use crate::worker_request::WorkerRequest;
 use balancer::AcceptedClient;
 use errors::{ClientError, LoginError};
@@ -76,7 +76,7 @@ pub(crate) fn run_worker(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(127)
-        .on_thread_start(batching::reset_affinity)
+        .on_thread_start(batch_scheduling::reset_affinity)
         .build_local(Default::default());
     match runtime {
         Ok(runtime) => runtime.block_on(serve(shared, index, socket, balancer, requests)),

@@ -1,8 +1,8 @@
 //! Process-wide state shared by all workers.
 
 use crate::auto_increment::Sequences;
-use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
+use crate::input_budget::BufferBudget;
 use crate::metrics::Metrics;
 use crate::pool_snapshots::PublishedPools;
 use crate::registry::Registry;

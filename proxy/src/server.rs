@@ -4,8 +4,8 @@ mod peer_rpc;
 
 use self::peer_rpc::RpcHandler;
 use crate::auto_increment::Sequences;
-use crate::buffers::BufferBudget;
 use crate::config::{PoolConfig, ProxyConfig};
+use crate::input_budget::BufferBudget;
 use crate::metrics::Metrics;
 use crate::pool_snapshots::PublishedPools;
 use crate::process_state::{LogLevels, Shared};

@@ -3,7 +3,7 @@
 //! Commands (`command/`) and operators (`exec/`) are functions over the components that they need. Every
 //! statement ends in [`Session::end_statement`].
 
-pub(crate) mod access;
+pub(crate) mod active_roles;
 pub(crate) mod branch;
 pub(crate) mod branches;
 pub(crate) mod cancellation;
@@ -124,7 +124,7 @@ impl Session {
         }
         let mut client = ClientState {
             info,
-            access: access::SessionAccess::at_login(&login.user, &worker.catalog()),
+            access: active_roles::SessionAccess::at_login(&login.user, &worker.catalog()),
             user: login.user,
             class: ConnClass::of(io.capabilities, AccountId::OWN),
             account_epoch: None,

@@ -1,6 +1,6 @@
 //! A worker: the state shared by the sessions of one thread. No other thread ever accesses it.
 
-pub(crate) mod batching;
+pub(crate) mod batch_scheduling;
 pub(crate) mod definition_cache;
 pub(crate) mod exact_definitions;
 pub(crate) mod failover_buffer;
@@ -41,7 +41,7 @@ use crate::traffic::TrafficRules;
 use catalog::{Catalog, InstanceId, ShardId, TableName};
 use futures_util::future::join_all;
 use router::PlanCache;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::bind::args::time_zone::SessionZone;
 use shard::commands::collation::Pad;
 use shard::settings::Interner;
@@ -88,7 +88,7 @@ pub(crate) struct Worker {
     pub user_shares: user_quotas::UserShares,
     pub gather_slots: gather_slots::GatherSlots,
     /// Controls the thread's scheduling policy.
-    pub batching: batching::Batching,
+    pub batching: batch_scheduling::Batching,
     /// The plan cache, keyed by digest.
     pub plans: RefCell<PlanCache<CachedPlan>>,
     /// What remains of the cache's bytes for the plans of inputs, which their parents own.
@@ -162,7 +162,7 @@ impl Worker {
             user_shares: user_quotas::UserShares::new(
                 shared.pool.connections_per_user_percent.clone(),
             ),
-            batching: batching::Batching::new(index, shared.workers),
+            batching: batch_scheduling::Batching::new(index, shared.workers),
             plans: RefCell::new(PlanCache::new(PLAN_CACHE_BYTES - input_bytes)),
             input_plan_bytes: Arc::new(Semaphore::new(input_bytes)),
             long_groups: RefCell::default(),

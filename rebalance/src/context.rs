@@ -1,6 +1,6 @@
 //! The context of a running job: its services, and its latest state in the catalog.
 
-use crate::backfill::throttle::Throttle;
+use crate::backfill::load_throttle::Throttle;
 use crate::progress::ProgressReporter;
 use crate::server::connections::Servers;
 use crate::state_machine::wants_cutover;

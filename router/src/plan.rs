@@ -27,7 +27,7 @@ use crate::analyze::system_tables::{
 };
 use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::analyze::views::is_cross_shard_view;
-use crate::parse::limits;
+use crate::parse::size_limits;
 use crate::parse::statement_flags::{StatementFlags, StoredCalls, has_currval};
 use crate::parse::tokens::{is_any_word, is_word};
 use catalog::definition::ROW_ID;
@@ -162,9 +162,9 @@ impl PlannedStatement {
         calls: StoredCalls,
     ) -> Self {
         let plan = || -> Result<Self, SqlError> {
-            let statement = limits::classify(text, lexed, ctx.mode)?;
+            let statement = size_limits::classify(text, lexed, ctx.mode)?;
             let start = sql::cursor::Cursor::new(text, &lexed.tokens, ctx.mode);
-            limits::check_patterns(start, &statement)?;
+            size_limits::check_patterns(start, &statement)?;
             Ok(Self::of_classified(ctx, text, lexed, statement, calls))
         };
         let resource = match budget::within(lexed.tokens.len(), plan) {

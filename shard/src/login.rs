@@ -9,7 +9,7 @@ use crate::conn::ConnClass;
 use crate::error::ShardError;
 use crate::net::NetStream;
 use crate::open_threads::OpenThread;
-use crate::term::{PrimaryTerm, REPLACED};
+use crate::primary_term::{PrimaryTerm, REPLACED};
 use crate::timeouts::Timeouts;
 use crate::tracked_variables;
 use catalog::{Capability, Engine};

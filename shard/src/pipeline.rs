@@ -6,9 +6,9 @@
 //! if one stalls anyway, the requests behind it are moved elsewhere.
 
 mod driver;
-mod slot;
+mod response_slot;
 
-pub use slot::{ReplySlot, SlotEnd, SlotEvent};
+pub use response_slot::{ReplySlot, SlotEnd, SlotEvent};
 
 use crate::error::ShardError;
 use crate::latency_baseline::LatencyBaseline;

@@ -5,7 +5,7 @@ use super::servers::{self, NAME_FILE};
 use crate::cli::{QuickstartArgs, print_line};
 use anyhow::{Result, bail};
 use backup::restore::{ClusterRestore, RestoreServers};
-use backup::timeline::PointChoice;
+use backup::restore_points::PointChoice;
 use backup::{Repository, TransferProgress};
 use catalog::backup::{BackupDestination, BackupMethod};
 use stats::UtcTimestamp;

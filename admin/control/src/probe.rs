@@ -1,7 +1,7 @@
 //! Inspects one server: its version, relevant settings and clock skew.
 
 use crate::connection::{PROBE_TIMEOUT, connect};
-use crate::{Cluster, ShardConfig, host_checks, ownership, promotion, provisioning};
+use crate::{Cluster, ShardConfig, host_checks, promotion, provisioning, server_ownership};
 use admin_types::report::{Finding, Severity};
 use shard::{Login, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
@@ -101,7 +101,8 @@ pub(crate) async fn probe(
         }
     }
     if let Some(known) = catalog.shard_named(&account.name) {
-        let identity = ownership::inspect_identity(&subject, &login, &catalog, known.id).await;
+        let identity =
+            server_ownership::inspect_identity(&subject, &login, &catalog, known.id).await;
         out.extend(or_unverified(&subject, "the server's identity", identity));
         if known.primary().address() != (&*login.host, login.port) {
             out.extend(promotion::inspect(cluster, &subject, &login).await);
@@ -112,7 +113,7 @@ pub(crate) async fn probe(
             let what = "that the server is empty";
             out.extend(or_unverified(&subject, what, leftovers));
         }
-        let owner = ownership::inspect(&subject, &login, &catalog).await;
+        let owner = server_ownership::inspect(&subject, &login, &catalog).await;
         out.extend(or_unverified(&subject, "the server's owner", owner));
     }
     out

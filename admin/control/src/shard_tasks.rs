@@ -2,7 +2,7 @@
 //! thread.
 
 use crate::connection::PROBE_TIMEOUT;
-use crate::{Cluster, ShardConfig, drift, ownership, probe, provisioning};
+use crate::{Cluster, ShardConfig, drift, probe, provisioning, server_ownership};
 use admin_types::report::{Finding, Severity};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use meta_client::BoxFuture;
@@ -179,7 +179,7 @@ async fn claim(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
         let prepared = shard::account::prepare_system(&login).await;
         return prepared.map_err(|e| e.to_string());
     }
-    let claimed = ownership::claim(&login, &cluster.catalog()).await;
+    let claimed = server_ownership::claim(&login, &cluster.catalog()).await;
     claimed.map_err(|e| e.to_string())
 }
 

@@ -6,7 +6,7 @@ use crate::connection::CONCURRENT_SHARDS_MAX;
 use crate::postgres::Logins;
 use crate::{
     Cluster, Controller, CredentialsError, PostgresConfig, ShardConfig, ShardTiming,
-    external_servers, name_case, ownership, provisioning,
+    external_servers, name_case, provisioning, server_ownership,
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::{Capability, Catalog};
@@ -135,7 +135,7 @@ fn waits_to_join(catalog: &Catalog, name: &str) -> bool {
 }
 
 async fn check_ownership(manager: &shard::Login, catalog: &Catalog) -> Result<(), OpenShardsError> {
-    let checked = ownership::refuse_foreign(manager, catalog).await;
+    let checked = server_ownership::refuse_foreign(manager, catalog).await;
     checked.map_err(OpenShardsError::Ownership)
 }
 
@@ -161,7 +161,7 @@ async fn identify_cluster(
     let logins = logins.collect::<Result<Vec<_>, _>>()?;
     let imported = backup::restore::import_metadata(meta, &logins).await;
     imported.map_err(|error| OpenShardsError::Setup(error.to_string()))?;
-    let named = ownership::name_cluster(meta).await;
+    let named = server_ownership::name_cluster(meta).await;
     named.map_err(OpenShardsError::Setup)
 }
 
@@ -541,7 +541,7 @@ impl CatalogWatcher {
             Ok(handle) => {
                 if let Some(manager) = &handle.manager
                     && let Err(error) =
-                        ownership::refuse_foreign(manager, &self.cluster.catalog()).await
+                        server_ownership::refuse_foreign(manager, &self.cluster.catalog()).await
                 {
                     tracing::error!(
                         shard = shard.name,

@@ -2,7 +2,7 @@
 
 use super::context::{JobContext, REQUEST_TIMEOUT};
 use super::manifest_writer::{ChunkWriter, FileWriter};
-use super::physical;
+use super::physical_copy;
 use crate::dump_format;
 use crate::error::{BackupError, failed};
 use crate::manifest::BaseCopy;
@@ -111,7 +111,7 @@ pub(super) async fn take(
     let mut chunks = ChunkWriter::new(files, &shard.name, extension);
     let position = match method {
         BackupMethod::Logical => Some(dump(cx, shard, instance, &mut chunks).await?),
-        BackupMethod::Physical => physical::copy(cx, shard, instance, &mut chunks).await?,
+        BackupMethod::Physical => physical_copy::copy(cx, shard, instance, &mut chunks).await?,
     };
     Ok(BaseCopy {
         method,

@@ -5,7 +5,7 @@ use super::context::{JobContext, REQUEST_TIMEOUT};
 use super::cut::{self, ClusterCut};
 use super::manifest_writer::{FileWriter, ManifestWriter};
 use super::segment::BinlogTail;
-use super::{physical, postgres, settings};
+use super::{binlog_checks, physical_copy, postgres};
 use crate::error::{BackupError, failed};
 use crate::manifest::{BaseCopy, RestorePoint, ShardPoint, StoredFile};
 use catalog::backup::BackupMethod;
@@ -179,9 +179,9 @@ impl<'c> Recorder<'c> {
 
     async fn prepare(&self, shard: &Shard, manifest: &str) -> Result<(), BackupError> {
         let mut primary = self.cx.shared.connect(shard, shard.primary()).await?;
-        settings::check(&mut primary).await?;
+        binlog_checks::check(&mut primary).await?;
         if self.method == BackupMethod::Physical {
-            physical::mark(self.cx, &mut primary, manifest).await?;
+            physical_copy::mark(self.cx, &mut primary, manifest).await?;
         }
         Ok(())
     }

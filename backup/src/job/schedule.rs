@@ -8,7 +8,7 @@ use crate::error::{BackupError, failed};
 use crate::maintenance;
 use crate::manifest::{ManifestKind, WINDOW_GAP_MS};
 use crate::repository::Repository;
-use crate::timeline::{Retention, Timeline};
+use crate::restore_points::{Retention, Timeline};
 use catalog::Command;
 use catalog::backup::{BackupDestination, BackupJob, BackupSchedule, BackupTask};
 use meta_client::clock::now_ms;

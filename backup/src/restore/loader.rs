@@ -8,7 +8,7 @@ use crate::error::{BackupError, failed, refused};
 use crate::manifest::{BaseCopy, StoredFile};
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
-use crate::timeline::ShardChain;
+use crate::restore_points::ShardChain;
 use catalog::backup::BackupMethod;
 use errors::number::{
     ER_BAD_FIELD_ERROR, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE, ER_NO_SUCH_USER,

@@ -2,7 +2,7 @@
 
 use super::{base_of, handoff};
 use crate::error::{BackupError, failed, refused};
-use crate::timeline::PointPlan;
+use crate::restore_points::PointPlan;
 use catalog::backup::BackupMethod;
 use catalog::{Catalog, ShardId, State};
 use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};

@@ -1,6 +1,6 @@
 //! The loop of one shard: probe, publish, and act if this proxy is the failover leader.
 
-mod saving;
+mod errant_transactions;
 mod stalls;
 mod steady;
 
@@ -42,7 +42,7 @@ pub(super) struct ShardMonitor {
     positions: PositionHistory,
     throttle: Throttle,
     machine: FailoverMachine,
-    saving: saving::Saving,
+    saving: errant_transactions::Saving,
     /// The leader and the shard's term and version in the last round.
     last_round: (u64, u16, u64),
     /// When this proxy last reached an instance, or was not the leader.
@@ -64,7 +64,7 @@ impl ShardMonitor {
             positions: PositionHistory::default(),
             throttle: Throttle::default(),
             machine: FailoverMachine::default(),
-            saving: saving::Saving::default(),
+            saving: errant_transactions::Saving::default(),
             last_round: (0, 0, 0),
             last_contact: Instant::now(),
             term_verified_at: Instant::now(),

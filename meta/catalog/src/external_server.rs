@@ -5,9 +5,9 @@ use crate::command::Rejected;
 use crate::definition::TableDefinition;
 use crate::job::{NewJob, NewJobKind};
 use crate::model::{Catalog, Placement, Table};
-use crate::record::PlacementRecord;
 use crate::reshard::{CutoverSide, TableMove};
 use crate::shard::Shard;
+use crate::table_record::PlacementRecord;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

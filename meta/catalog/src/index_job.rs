@@ -8,9 +8,9 @@ use crate::definition::TableDefinition;
 use crate::global_index::{GlobalIndex, IndexState, Uniqueness};
 use crate::job::{Job, JobId, JobKind, JobState, ShardProgress};
 use crate::model::{Catalog, ShardId, Table, TableName};
-use crate::record::TableRecord;
 use crate::reshard::{ReshardPhase, ReshardStep};
 use crate::table_options::TableOptions;
+use crate::table_record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ pub use table_access::{AlterStage, TableAccess};
 use crate::index_job::IndexJob;
 use crate::model::{ShardId, Table, TableName};
 use crate::partition_job::{PartitionJob, PartitionStage};
-use crate::record::TableRecord;
+use crate::table_record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

@@ -32,7 +32,6 @@ mod name_case;
 pub mod partition_interval;
 pub mod partition_job;
 pub mod read_preference;
-pub mod record;
 pub mod replication;
 pub mod reshard;
 mod restore;
@@ -43,6 +42,7 @@ pub mod shard;
 pub mod silence;
 pub mod state;
 pub mod table_options;
+pub mod table_record;
 pub mod temporal;
 pub mod text;
 pub mod traffic;
@@ -66,10 +66,10 @@ pub use model::{
     TableId, TableName, Tables,
 };
 pub use read_preference::ReadPreference;
-pub use record::TableRecord;
 pub use reshard::{CutoverSide, NewReshard, Reshard, ReshardPhase, ReshardProgress, ReshardStep};
 pub use shard::{Instance, InstanceId, InstanceState, PostgresServers, PostgresShard, Role, Shard};
 pub use state::{Change, ChangeResult, Proposal, State};
 pub use table_options::TableOptions;
+pub use table_record::TableRecord;
 pub use text::TextRule;
 pub use user::{GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName, Verifiers};

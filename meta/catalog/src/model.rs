@@ -120,7 +120,7 @@ pub struct AutoIncrement {
     pub max: u64,
 }
 
-/// A table in the catalog. Proposals contain a [`TableRecord`](crate::record::TableRecord) instead, and
+/// A table in the catalog. Proposals contain a [`TableRecord`](crate::table_record::TableRecord) instead, and
 /// deserialization goes through that type too.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Table {

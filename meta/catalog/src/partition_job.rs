@@ -11,7 +11,7 @@ use crate::job::{DdlJob, DdlPhase, Job, JobId, JobKind, JobState, NewJob};
 use crate::key::KeyValue;
 use crate::model::{Catalog, GroupId, Placement, Table, TableName};
 use crate::partition_interval::PartitionInterval;
-use crate::record::TableRecord;
+use crate::table_record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

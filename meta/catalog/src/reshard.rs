@@ -20,9 +20,9 @@ use crate::external_server::Translation;
 use crate::foreign_key_rule::ForeignKeyChanges;
 use crate::job::JobId;
 use crate::model::{AutoIncrement, Catalog, GroupId, Placement, ShardId, Table, TableName};
-use crate::record::{PlacementRecord, TableRecord};
 use crate::shard::Shard;
 use crate::table_options::TableOptions;
+use crate::table_record::{PlacementRecord, TableRecord};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

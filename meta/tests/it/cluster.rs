@@ -15,8 +15,8 @@ use tokio::task::JoinHandle;
 
 const TOKEN: &str = "the-token-of-the-test";
 
-fn port(address: &str, tls: Option<Arc<rustls::ServerConfig>>) -> meta::serve::Port {
-    meta::serve::Port {
+fn port(address: &str, tls: Option<Arc<rustls::ServerConfig>>) -> meta::listener::Port {
+    meta::listener::Port {
         tokens: vec![TOKEN.to_string()],
         address: address.to_string(),
         tls,
@@ -80,7 +80,7 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         };
-        let serving = meta::serve::serve(node.clone(), listener, port(&self.addresses[n], None));
+        let serving = meta::listener::serve(node.clone(), listener, port(&self.addresses[n], None));
         let server = tokio::spawn(serving);
         self.running[n] = Some(Running { node, server });
     }
@@ -416,7 +416,7 @@ async fn tls_is_required_when_configured() {
     node.bootstrap(&address).await.unwrap();
     let tls = Some(Arc::new(server));
     let port = port(&address, tls);
-    tokio::spawn(meta::serve::serve(node.clone(), listener, port));
+    tokio::spawn(meta::listener::serve(node.clone(), listener, port));
     let request = |http: Http| {
         let address = address.clone();
         async move {

@@ -4,7 +4,7 @@ use super::malformed::malformed;
 use crate::auth::handshake::{authenticate, nonce};
 use crate::process_state::Shared;
 use crate::registry::SessionInfo;
-use crate::session::access::SessionAccess;
+use crate::session::active_roles::SessionAccess;
 use crate::session::client_io::ClientIo;
 use crate::session::settings::check_collation;
 use crate::session::{ExecError, ExecResult, Session, err_packet};

@@ -12,7 +12,7 @@ use wire::framer::Expect;
 pub(super) async fn run(session: &mut Session, body: &[u8]) -> ExecResult {
     let table = wire::command::field_list::table(body).map_err(|_| malformed())?;
     let pattern = body.get(table.len() + 1..).unwrap_or_default();
-    router::parse::limits::check_pattern(pattern).map_err(ClientError::from)?;
+    router::parse::size_limits::check_pattern(pattern).map_err(ClientError::from)?;
     let table = String::from_utf8_lossy(table);
     let catalog = session.worker.catalog();
     let table = sql::name_case::stored_name(&table, catalog.lower_case_names);

@@ -4,10 +4,10 @@
 //! and settings that the job has recorded. The session is listed in SHOW PROCESSLIST and can be killed.
 
 use super::query::run_statement;
-use crate::buffers::BufferShare;
 use crate::ddl::job::ownership::{self, CancelWatch, message};
 use crate::ddl::job::partitions;
 use crate::ddl::job::progress::is_transient;
+use crate::input_budget::BufferShare;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;

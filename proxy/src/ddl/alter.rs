@@ -22,7 +22,7 @@ use catalog::{Table, TableName};
 use errors::DdlError;
 use planning::{AlterPlan, AlterRequest, ShardPlan};
 use router::plan::ddl::alter::check_alter;
-use router::plan::ddl::method::AlterMethod;
+use router::plan::ddl::alter_method::AlterMethod;
 use router::plan::ddl::steps::JobStep;
 use sql::ObjectName;
 use sql::ddl::{AlterAction, AlterClauses};

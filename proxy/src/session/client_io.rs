@@ -1,6 +1,6 @@
 //! The client connection: reads commands and writes packets, with optional compression and TLS.
 
-use crate::buffers::{BufferShare, UNCOUNTED_BYTES};
+use crate::input_budget::{BufferShare, UNCOUNTED_BYTES};
 use crate::users::LoginUser;
 use errors::ProtocolError;
 use shard::NetStream;

@@ -17,7 +17,7 @@ use crate::worker::Worker;
 use catalog::{Catalog, ReadPreference};
 use errors::ClientError;
 use router::bind::args::ParamRef;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::{Args, PlanContext};
 use shard::ConnClass;
 use stats::trace::TraceContext;
@@ -97,7 +97,7 @@ pub(crate) struct ClientState {
     /// The session's entry in the registry.
     pub info: Arc<SessionInfo>,
     /// The active roles and the privileges.
-    pub access: super::access::SessionAccess,
+    pub access: super::active_roles::SessionAccess,
     /// The authenticated user.
     pub user: Arc<LoginUser>,
     /// The capabilities and account that the session's shard connections must have.

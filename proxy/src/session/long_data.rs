@@ -1,7 +1,7 @@
 //! Buffers parameters sent with COM_STMT_SEND_LONG_DATA until their execution. The command has no response,
 //! so a chunk that cannot be stored makes the execution fail; it must never run with a partial value.
 
-use crate::buffers::{BufferBudget, BufferShare};
+use crate::input_budget::{BufferBudget, BufferShare};
 use errors::{ClientError, PrepareError};
 use std::collections::HashMap;
 use std::sync::Arc;

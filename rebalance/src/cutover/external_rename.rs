@@ -7,7 +7,7 @@ use crate::ddl::foreign_keys;
 use crate::model::table_names::Layout;
 use crate::progress::ProgressReporter;
 use crate::server::connections::{Role, Servers};
-use catalog::record::PlacementRecord;
+use catalog::table_record::PlacementRecord;
 use catalog::{Catalog, Reshard, ShardId, Table, TableName};
 use schema::size::table_size;
 use shard::ServerConn;

@@ -10,7 +10,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::Layout;
 use crate::state_machine::Stage;
 use crate::verify::Verifier;
-use catalog::record::PlacementRecord;
+use catalog::table_record::PlacementRecord;
 use catalog::{Change, Reshard};
 use meta_client::MetaError;
 use std::collections::BTreeSet;

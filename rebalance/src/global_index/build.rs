@@ -11,7 +11,7 @@ use super::error::IndexError;
 use super::key_access::{KeyAccess, LOCKED_VALUES_MAX, RowEntry};
 use super::key_reader::{BATCH_VALUES, Bound, CHUNK_ROWS, shared_lock};
 use crate::ReshardError;
-use crate::backfill::throttle::Throttle;
+use crate::backfill::load_throttle::Throttle;
 use crate::server::connections::{Role, Servers};
 use catalog::reshard::ReshardLimits;
 use catalog::{Catalog, ShardId, Table};

@@ -7,7 +7,7 @@ use crate::model::row_placement::RowPlacer;
 use crate::server::connections::{Role, Servers, ShardConns};
 use catalog::ShardId;
 use router::Refusal;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::plan::global_keys::{GlobalKeys, KeyTuple, OwnerHint, RowValues, TrackedKey};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

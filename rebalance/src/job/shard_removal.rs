@@ -3,7 +3,7 @@
 //! sessions on the shard are killed before the catalog drops it.
 
 use crate::ReshardError;
-use crate::backfill::throttle::Throttle;
+use crate::backfill::load_throttle::Throttle;
 use crate::context::JobContext;
 use crate::cutover::attempt::{AttemptOutcome, BufferedTables, run_attempt};
 use crate::cutover::backoff::AttemptSchedule;

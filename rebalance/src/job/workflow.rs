@@ -5,10 +5,10 @@ use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::copy_stream::{
     CopyStream, SharedState, StreamStates, check_streams, mismatches_of,
 };
+use crate::backfill::load_throttle::Throttle;
 use crate::backfill::rate_limit::rest_time;
 use crate::backfill::row_diff::Mismatch;
 use crate::backfill::setup::prepare;
-use crate::backfill::throttle::Throttle;
 use crate::catch_up::binlog_reader::read_binlog;
 use crate::catch_up::change_log::ChangeLogReader;
 use crate::catch_up::change_queue::ChangeQueue;

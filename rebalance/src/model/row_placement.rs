@@ -5,7 +5,7 @@ use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use catalog::{Placement, ShardId, Sharding};
 use router::bind::args::ParamRef;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::bind::row_key::key_of;
 use schema::collation_weights::{WEIGHT_BATCH_MAX, canonical};
 use shard::{RowStream, ServerConn};

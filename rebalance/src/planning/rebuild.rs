@@ -2,10 +2,10 @@
 
 use catalog::definition::{ForeignKey, TableDefinition};
 use catalog::global_index::Uniqueness;
-use catalog::record::{PlacementRecord, TableRecord};
 use catalog::reshard::{
     Conversion, Goal, NewReshard, Rebuild, ReshardLimits, ReshardMethod, TableMove,
 };
+use catalog::table_record::{PlacementRecord, TableRecord};
 use catalog::{Catalog, GroupId, Placement, SameName, Sharding, Table, TableName};
 use schema::definition_change::{DefinitionChange, implicit_default, is_exact};
 use schema::global_index::alter::unenforceable_keys;

@@ -1,14 +1,14 @@
 //! The values of one execution, and their conversion to keys.
 
 pub mod clock;
+pub mod collation_weights;
 mod decoded;
 mod string_encoding;
 mod temporal;
-pub mod text_keys;
 pub mod time_zone;
 
+use self::collation_weights::TextKeyCache;
 use self::string_encoding::has_four_bytes;
-use self::text_keys::TextKeyCache;
 use self::time_zone::SessionZone;
 use crate::parse::limit_offset::Offset;
 use crate::parse::value_source::ValueSource;

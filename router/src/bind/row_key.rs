@@ -1,7 +1,7 @@
 //! Computes the keys that place a row and its global index entries on shards.
 
 use crate::Refusal;
-use crate::bind::args::text_keys::TextKeyCache;
+use crate::bind::args::collation_weights::TextKeyCache;
 use crate::bind::args::time_zone::SessionZone;
 use crate::bind::args::{Args, ParamRef, StringEncoding, ValueContext};
 use crate::parse::value_source::ValueSource;

@@ -1,8 +1,8 @@
 //! Plans DDL statements: the objects to lock and the shards to run on.
 
 pub mod alter;
+pub mod alter_method;
 pub mod check;
-pub mod method;
 pub mod rename;
 pub mod steps;
 pub mod table_maintenance;

@@ -8,7 +8,7 @@ use errors::number::{
     ER_ALTER_OPERATION_NOT_SUPPORTED, ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, ER_BAD_FIELD_ERROR,
     ER_DUP_FIELDNAME, ER_DUP_KEYNAME, ER_KEY_COLUMN_DOES_NOT_EXITS,
 };
-use router::plan::ddl::method::ServerAlgorithm;
+use router::plan::ddl::alter_method::ServerAlgorithm;
 use shard::{ServerConn, ShardError};
 use sql::ddl::AlterClauses;
 use wire::reply::ErrPacket;

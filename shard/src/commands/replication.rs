@@ -4,7 +4,7 @@ use crate::conn::ServerConn;
 use crate::conn::ServerResponse;
 use crate::error::ShardError;
 use crate::gtid::GtidSet;
-use crate::term::TermMarker;
+use crate::primary_term::TermMarker;
 use catalog::Capability;
 use errors::AvailabilityError;
 use sql::Flavor;

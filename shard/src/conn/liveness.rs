@@ -4,7 +4,7 @@
 use super::ServerConn;
 use crate::error::ShardError;
 use crate::health::InstanceHealth;
-use crate::term::{PrimaryTerm, REPLACED};
+use crate::primary_term::{PrimaryTerm, REPLACED};
 use crate::timeouts::Limit;
 use errors::AvailabilityError;
 use std::future::poll_fn;

@@ -1,6 +1,6 @@
 //! The task that drives a pipeline: acquires a connection, sends queued requests and delivers responses.
 
-use super::slot::{SLOT_BYTES_WAKE, SlotState};
+use super::response_slot::{SLOT_BYTES_WAKE, SlotState};
 use super::{Inner, Pipeline, SlotEnd};
 use crate::conn::ServerConn;
 use crate::error::ShardError;

@@ -4,9 +4,9 @@
 use super::existing_triggers::{self, ExistingTrigger};
 use super::lock_bypass::LockBypass;
 use super::lock_records::has_moved_parents;
+use super::maintenance_writes::has_provisional_changes;
 use super::name::{self, DEFINER, LOCK_TABLE, PROVISIONAL, SCHEMA, undo_table};
 use super::queries::system_table_comment;
-use super::quiescence::has_provisional_changes;
 use super::setup_lock::{Patience, locked};
 use super::triggers::UndoTrigger;
 use super::{NotUndoable, UndoTable, lock_procedure, retention, table_metadata};

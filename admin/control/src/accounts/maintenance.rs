@@ -4,7 +4,7 @@ use super::cleanup::{CLEANUP_INTERVAL, Cleanup};
 use super::half_open;
 use super::own_accounts::OwnAccounts;
 use crate::definers::Definers;
-use crate::{Cluster, ownership};
+use crate::{Cluster, server_ownership};
 use catalog::Catalog;
 use meta::Service;
 use shard::ShardHandle;
@@ -73,7 +73,7 @@ async fn maintain(
         }
         if cleaned.elapsed() > CLEANUP_INTERVAL {
             // The metadata service may have been down when this proxy started.
-            let _ = ownership::name_cluster(&*cluster.meta).await;
+            let _ = server_ownership::name_cluster(&*cluster.meta).await;
             own.retire(&catalog);
             cleanup.run(&cluster, &own).await;
             cleaned = Instant::now();

@@ -1,8 +1,8 @@
 //! Tracks the accounts of this proxy on each shard, and creates them with their grants.
 
 use crate::grants::databases;
-use crate::ownership;
 use crate::random::random_string;
+use crate::server_ownership;
 use catalog::{Catalog, GrantLevel, Grants};
 use meta_client::MetaService;
 use shard::Login;
@@ -220,7 +220,7 @@ impl OwnAccounts {
         // The lock name is stored in the system database.
         conn.prepare_system().await.map_err(text)?;
         let catalog = meta.watch().borrow().clone();
-        ownership::check(&mut conn, &manager.shard, &catalog).await?;
+        server_ownership::check(&mut conn, &manager.shard, &catalog).await?;
         if !conn.lock(shard_accounts.incarnation).await.map_err(text)? {
             return Err("another process is changing this proxy's accounts".to_string());
         }

@@ -2,7 +2,7 @@
 
 use admin_types::advice::{StatementForecast, WorkloadForecast};
 use catalog::{Catalog, TableName};
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::bind::args::{ParamRef, StringEncoding};
 use router::bind::scatter::ScatterEffect;
 use router::{

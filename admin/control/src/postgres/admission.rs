@@ -2,7 +2,7 @@
 
 use super::{Logins, inspect_hosts, writable_host};
 use crate::connection::connect;
-use crate::{Cluster, ownership};
+use crate::{Cluster, server_ownership};
 use admin_types::shard::PostgresShardRequest;
 use catalog::{Catalog, Command, Placement, PostgresServers, Shard};
 use postgres_shard::check::Inspection;
@@ -68,7 +68,7 @@ pub(crate) async fn admit(
         ));
     }
     if !dry_run && (known.is_none() || params.force) {
-        ownership::claim(&login, &catalog)
+        server_ownership::claim(&login, &catalog)
             .await
             .map_err(|e| e.to_string())?;
     }
@@ -148,8 +148,8 @@ async fn check_owner(
     known: Option<&Shard>,
 ) -> Result<Option<String>, ShardError> {
     let finding = match known {
-        Some(known) => ownership::inspect_identity("", login, catalog, known.id).await?,
-        None => ownership::inspect("", login, catalog).await?,
+        Some(known) => server_ownership::inspect_identity("", login, catalog, known.id).await?,
+        None => server_ownership::inspect("", login, catalog).await?,
     };
     Ok(finding.map(|f| format!("{}: {}", f.text, f.advice)))
 }

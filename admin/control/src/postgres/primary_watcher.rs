@@ -1,7 +1,7 @@
 //! Follows a failover that Patroni or a cloud provider has done, if no commit can have been lost in it.
 
 use super::{Logins, inspect_hosts, writable_host};
-use crate::{Cluster, ownership};
+use crate::{Cluster, server_ownership};
 use catalog::{Catalog, Command, PostgresServers, Shard};
 use shard::HealthStatus;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ async fn observe(
         let login = Logins::of(cluster)
             .for_check(&shard.name, host, *port, &servers.database)
             .ok()?;
-        let is_other_data = ownership::inspect_identity("", &login, catalog, shard.id)
+        let is_other_data = server_ownership::inspect_identity("", &login, catalog, shard.id)
             .await
             .ok()?
             .is_some();

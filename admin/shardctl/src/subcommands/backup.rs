@@ -17,7 +17,7 @@ use admin_types::job::{JobRequest, JobView};
 use arguments::{DestinationArgs, RepositoryArgs, ScheduleArgs};
 use backup::overview::BackupOverview;
 use backup::restore::ClusterRestore;
-use backup::timeline::PointChoice;
+use backup::restore_points::PointChoice;
 use backup::{Repository, TransferProgress, maintenance};
 use catalog::backup::BackupDestination;
 use std::io::IsTerminal;

@@ -8,7 +8,7 @@ use backup::restore::{
     ClusterRestore, MetadataRecoveryOptions, RestoreReport, RestoreServers, RestoredShard,
     parse_time,
 };
-use backup::timeline::PointChoice;
+use backup::restore_points::PointChoice;
 use backup::{Repository, TransferProgress};
 use clap::Args;
 use ha::InstanceLogin;

@@ -4,8 +4,8 @@ use super::{Command, DefinitionUpdate, Rejected};
 use crate::foreign_key_rule::rename_columns;
 use crate::job::{DdlPhase, Effect, Job, JobId, JobKind, NewJob};
 use crate::model::*;
-use crate::record::TableRecord;
 use crate::shard::{InstanceId, InstanceState::Active, Shard};
+use crate::table_record::TableRecord;
 use std::sync::Arc;
 
 impl Catalog {

@@ -11,7 +11,7 @@ use catalog::reshard::claims_on;
 use catalog::{Command, Table, TableName};
 use errors::DdlError;
 use peers::BarrierError;
-use router::plan::ddl::method::AlterMethod;
+use router::plan::ddl::alter_method::AlterMethod;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

@@ -15,7 +15,7 @@ use errors::DdlError;
 use futures_util::future::join_all;
 use meta_client::MetaError;
 use router::parse::tokens::is_word;
-use router::plan::ddl::method::{AlterFacts, AlterMethod, ServerAlgorithm};
+use router::plan::ddl::alter_method::{AlterFacts, AlterMethod, ServerAlgorithm};
 use schema::alter_probe::{ProbeOutcome, ProbedAlter, drop_copy, probe};
 use schema::definition_change::{DefinitionChange, retained_columns};
 use schema::size::current_table_size;

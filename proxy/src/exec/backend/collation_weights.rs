@@ -4,7 +4,7 @@
 use crate::session::ExecError;
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId};
-use router::bind::args::text_keys::{CanonicalForm, CollatedText};
+use router::bind::args::collation_weights::{CanonicalForm, CollatedText};
 use router::bind::args::time_zone::SessionZone;
 use schema::collation_weights;
 use schema::collation_weights::WEIGHT_BATCH_MAX;

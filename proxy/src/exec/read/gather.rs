@@ -9,7 +9,7 @@ pub(crate) mod aggregates;
 pub(crate) mod connection;
 mod exact_definition;
 pub(super) mod fetch;
-mod fetcher;
+mod fetch_runner;
 pub(crate) mod final_query;
 mod key_order;
 mod limit_join;

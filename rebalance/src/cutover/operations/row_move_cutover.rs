@@ -23,7 +23,7 @@ use std::time::Duration;
 use supervisor::Backoff;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use txn::undo::quiescence::{has_provisional_changes, skip_lock_checks};
+use txn::undo::maintenance_writes::{has_provisional_changes, skip_lock_checks};
 
 /// Rows per statement.
 const NAMED_MAX: usize = 500;

@@ -1,7 +1,7 @@
 //! A session's time zone, in which its TIMESTAMP values are written. The proxy has no time zone tables: it
 //! asks a server for the offsets of a named zone and caches them.
 
-use crate::bind::args::text_keys::TextKeyCache;
+use crate::bind::args::collation_weights::TextKeyCache;
 use catalog::temporal::{DateTime, SECOND_MICROS};
 
 /// The maximum length of a zone's name. The longest in the time zone database has 32 characters.

@@ -5,7 +5,7 @@ use crate::exec::backend::collation_weights;
 use crate::session::{ExecError, Session};
 use catalog::Catalog;
 use router::Refusal;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::bind::insert::global_keys::explicit_id_refusal;
 use router::plan::global_keys::{GlobalKeys, KeyedRow, RowValues};
 

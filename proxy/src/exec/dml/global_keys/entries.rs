@@ -11,7 +11,7 @@ use crate::session::{ExecError, Session};
 use catalog::{ShardId, Table};
 use errors::WriteError;
 use router::Refusal;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::plan::global_keys::{IndexEntry, KeyTuple, OwnerHint, TrackedKey, ordinals};
 use shard::conn::ServerResponse;
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@ use crate::worker::Worker;
 use catalog::{Catalog, Placement, ShardId, Table};
 use errors::{AvailabilityError, InsertError, NameList};
 use router::bind::args::ParamRef;
-use router::bind::args::text_keys::TextKeyCache;
+use router::bind::args::collation_weights::TextKeyCache;
 use router::bind::args::time_zone::SessionZone;
 use router::bind::row_key::{check_write_fence, key_in_zone};
 use shard::{Batch, RowStream};

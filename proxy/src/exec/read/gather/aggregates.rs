@@ -2,7 +2,7 @@
 
 use super::connection::GatherConn;
 use super::fetch::copy_from_shards;
-use super::fetcher::{Fetcher, Locking, Progress, count_reads};
+use super::fetch_runner::{Fetcher, Locking, Progress, count_reads};
 use super::shard_query::ShardQuery;
 use super::source::{Reads, Sources};
 use super::temp_tables::Budget;

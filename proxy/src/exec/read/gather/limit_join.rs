@@ -7,7 +7,7 @@
 //! whether a row is free.
 
 use super::connection::{GatherConn, copy_settings};
-use super::fetcher::Locking;
+use super::fetch_runner::Locking;
 use super::pass::{self, PassOutcome};
 use super::probe;
 use super::temp_tables::Gathered;

@@ -1,7 +1,7 @@
 //! A gather pass: recreates and loads all temporary tables of a route.
 
 use super::connection::GatherConn;
-use super::fetcher::{Fetcher, Locking, Progress, count_reads};
+use super::fetch_runner::{Fetcher, Locking, Progress, count_reads};
 use super::limit_locking;
 use super::probe;
 use super::source::Sources;

@@ -1,7 +1,7 @@
 //! Copies the rows of a statement: as few as possible at first, and more if a pushdown fails.
 
 use super::connection::GatherConn;
-use super::fetcher::Locking;
+use super::fetch_runner::Locking;
 use super::limit_join;
 use super::pass::{self, PassOutcome};
 use super::temp_tables::{Gathered, with_gather_timeout};
