@@ -14,7 +14,8 @@ use crate::table_refresh::{self, RefreshParams};
 use crate::transaction_mode::changes_with_replica;
 use crate::transactions::{self, ResolveParams};
 use crate::{
-    Cluster, ShardConfig, administrators, backups, inspection, instances, job_control, reshard,
+    Cluster, ShardConfig, administrators, backups, inspection, instances, job_control, probe,
+    reshard,
 };
 use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
@@ -575,9 +576,9 @@ impl Controller {
             } => {
                 let findings = self.probe_server(&name, &host, port, external).await?;
                 if !force {
-                    new_server::refuse_critical(&findings)?;
+                    probe::refuse_critical(&findings)?;
                 }
-                notes = new_server::notes(&findings);
+                notes = probe::notes(&findings);
                 put_server(name, host, port, external)
             }
             AdminCommand::PutPostgresShard { shard } => {

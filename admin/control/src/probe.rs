@@ -1,8 +1,10 @@
 //! Inspects one server: its version, relevant settings and clock skew.
 
 use crate::connection::{PROBE_TIMEOUT, connect};
+use crate::refusal::refused;
 use crate::{Cluster, ShardConfig, host_checks, promotion, provisioning, server_ownership};
 use admin_types::report::{Finding, Severity};
+use meta_client::MetaError;
 use shard::{Login, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -212,4 +214,25 @@ fn check(subject: &str, required: &RequiredSetting, variables: &[Vec<String>]) -
     let text = format!("{} is {value}", required.name);
     let advice = format!("set it to {}: {}", required.good[0], required.why);
     Some(Finding::new(required.severity, subject, text, advice))
+}
+
+/// Fails with the first critical finding, if there is one.
+pub(crate) fn refuse_critical(findings: &[Finding]) -> Result<(), MetaError> {
+    match findings.iter().find(|f| f.severity == Severity::Critical) {
+        Some(first) => Err(refused(format!(
+            "{}: {}; {}",
+            first.subject, first.text, first.advice
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Describes the findings that need attention.
+pub(crate) fn notes(findings: &[Finding]) -> Vec<String> {
+    let describe = |finding: &Finding| match finding.advice.as_str() {
+        "" => format!("{}: {}", finding.subject, finding.text),
+        advice => format!("{}: {}; {advice}", finding.subject, finding.text),
+    };
+    let noted = findings.iter().filter(|f| f.severity >= Severity::Warning);
+    noted.map(describe).collect()
 }

@@ -4,7 +4,7 @@ use super::Controller;
 use crate::Cluster;
 use crate::postgres::admission::admit;
 use crate::refusal::refused;
-use admin_types::report::{Finding, Severity};
+use admin_types::report::Finding;
 use admin_types::shard::PostgresShardRequest;
 use catalog::Change;
 use meta_client::MetaError;
@@ -44,25 +44,4 @@ impl Controller {
         check_shard_name(name)?;
         Ok(self.tasks.probe(name, host, port, as_external).await)
     }
-}
-
-/// Fails with the first critical finding, if there is one.
-pub(super) fn refuse_critical(findings: &[Finding]) -> Result<(), MetaError> {
-    match findings.iter().find(|f| f.severity == Severity::Critical) {
-        Some(first) => Err(refused(format!(
-            "{}: {}; {}",
-            first.subject, first.text, first.advice
-        ))),
-        None => Ok(()),
-    }
-}
-
-/// Describes the findings that need attention.
-pub(super) fn notes(findings: &[Finding]) -> Vec<String> {
-    let describe = |finding: &Finding| match finding.advice.as_str() {
-        "" => format!("{}: {}", finding.subject, finding.text),
-        advice => format!("{}: {}; {advice}", finding.subject, finding.text),
-    };
-    let noted = findings.iter().filter(|f| f.severity >= Severity::Warning);
-    noted.map(describe).collect()
 }
