@@ -16,6 +16,10 @@ use catalog::reshard::Goal;
 use progress::ProgressDisplay;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long a command waits for a job that has a [`stall_reason`] and makes no progress.
+const STALL_LIMIT: Duration = Duration::from_secs(120);
 
 /// The state of a job that a command waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -170,11 +174,58 @@ fn lost_contact(error: CliError) -> CliError {
     CliError { text, code: 3 }
 }
 
+/// Returns why a job may be stuck. Without such a sign, it may be busy with one large table or index.
+fn stall_reason(view: &JobView) -> Option<String> {
+    if !view.last_error.is_empty() {
+        Some(format!("its last error is: {}", view.last_error))
+    } else if view.state == "cancelling" {
+        Some("it is still cancelling".to_string())
+    } else if view.job_type == "provision" && view.progress.is_empty() {
+        Some("it has not started".to_string())
+    } else {
+        None
+    }
+}
+
+/// A job as it was when it last advanced or looked healthy.
+struct LastProgress {
+    view: JobView,
+    at: Instant,
+}
+
+impl LastProgress {
+    fn new(view: &JobView, at: Instant) -> Self {
+        let view = view.clone();
+        Self { view, at }
+    }
+
+    /// Records the job's current state. Fails if it has stalled for [`STALL_LIMIT`].
+    fn update(&mut self, view: &JobView, now: Instant) -> Result<(), CliError> {
+        // Stages do not count, because each failing attempt passes through them again.
+        let has_advanced = view.bytes != self.view.bytes || view.parts != self.view.parts;
+        let Some(reason) = stall_reason(view).filter(|_| !has_advanced) else {
+            *self = Self::new(view, now);
+            return Ok(());
+        };
+        if now.duration_since(self.at) < STALL_LIMIT {
+            return Ok(());
+        }
+        let job = view.job;
+        let text = format!(
+            "job {job} has shown no progress for {} s; {reason}\n\
+             The job continues; see `shardctl job show {job}`",
+            STALL_LIMIT.as_secs()
+        );
+        Err(CliError { text, code: 3 })
+    }
+}
+
 /// Shows the progress of jobs until each is in the given state. Fails if one is paused or ends in another.
-/// There is no timeout, because a job takes as long as its data requires.
+/// Only a stalled job times out, because a job takes as long as its data requires.
 pub(crate) async fn follow(client: &Client, jobs: BTreeMap<u64, Until>) -> Result<(), CliError> {
     let mut display = ProgressDisplay::new(client.format);
     let mut pending = jobs;
+    let mut last_progress = BTreeMap::new();
     while !pending.is_empty() {
         let ids = Vec::from_iter(pending.keys().map(u64::to_string)).join(" and job ");
         interrupt::set_notice(format!(
@@ -191,6 +242,12 @@ pub(crate) async fn follow(client: &Client, jobs: BTreeMap<u64, Until>) -> Resul
             display.show(view, reshard);
             if has_reached(until, view, reshard)? {
                 pending.remove(&job);
+            } else {
+                let now = Instant::now();
+                last_progress
+                    .entry(job)
+                    .or_insert_with(|| LastProgress::new(view, now))
+                    .update(view, now)?;
             }
         }
         if !pending.is_empty() {
@@ -254,6 +311,13 @@ fn has_reached(
         }
         ("failed", _) => "failed",
         (_, Until::Ended) if !is_failed_build => return Ok(true),
+        ("cancelled", _) if view.job_type == "index" && !is_failed_build => {
+            let text = format!(
+                "job {job} has yielded to another job on its table; a new job will build the indexes that \
+                 remain; see `shardctl index list`"
+            );
+            return Err(CliError { text, code: 3 });
+        }
         ("rolled back", _) => "was rolled back",
         _ => "was cancelled",
     };
@@ -265,4 +329,34 @@ fn has_reached(
         return Err(format!("{text}; to continue it, run `shardctl job resume {job}`").into());
     }
     Err(format!("{text}; see `shardctl job show {job}`").into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the exit code, if any, when a provisioning job has copied `bytes` within the stall limit.
+    fn exit_code(state: &str, stage: &str, error: &str, bytes: u64) -> Option<u8> {
+        let view = serde_json::json!({
+            "job": 7, "job_type": "provision", "state": state, "description": "", "user": "dba",
+            "started_at_ms": 1, "progress": stage, "bytes": [0, 9], "parts": [], "last_error": error,
+        });
+        let mut view: JobView = serde_json::from_value(view).unwrap();
+        let start = Instant::now();
+        let mut last = LastProgress::new(&view, start);
+        assert!(last.update(&view, start + STALL_LIMIT / 2).is_ok());
+        view.bytes = Some((bytes, 9));
+        last.update(&view, start + STALL_LIMIT * 2)
+            .err()
+            .map(|error| error.code)
+    }
+
+    #[test]
+    fn only_a_stalled_job_ends_the_wait() {
+        assert_eq!(exit_code("running", "", "", 0), Some(3));
+        assert_eq!(exit_code("running", "copying", "refused", 0), Some(3));
+        assert_eq!(exit_code("cancelling", "copying", "", 0), Some(3));
+        assert_eq!(exit_code("running", "copying", "", 0), None);
+        assert_eq!(exit_code("running", "copying", "refused", 1), None);
+    }
 }

@@ -114,10 +114,13 @@ fn job_commands_take_no_wait_and_global_options_are_listed_apart() {
 
 fn index_job(state: &str) -> Value {
     let ended_at_ms = (!["running", "paused"].contains(&state)).then_some(2);
+    // A job that has yielded to another one is listed as cancelled, without an error.
+    let last_error = if state == "cancelled" { "by dba" } else { "" };
+    let state = state.replace("yielded", "cancelled");
     json!({
         "job": 7, "job_type": "index", "state": state, "description": "build", "user": "dba",
         "started_at_ms": 1, "ended_at_ms": ended_at_ms, "progress": "1 of 2 shards", "parts": [],
-        "last_error": "",
+        "last_error": last_error,
     })
 }
 
@@ -152,10 +155,15 @@ fn rebuild_reaching(state: &'static str) -> Command {
 
 #[test]
 fn a_job_that_does_not_complete_fails_its_command() {
-    for state in ["failed", "cancelled", "paused"] {
+    for (state, code) in [
+        ("failed", 1),
+        ("cancelled", 1),
+        ("paused", 1),
+        ("yielded", 3),
+    ] {
         let out = rebuild_reaching(state).output().unwrap();
         let stderr = String::from_utf8(out.stderr).unwrap();
-        assert_eq!(out.status.code(), Some(1), "{stderr}");
+        assert_eq!(out.status.code(), Some(code), "{stderr}");
         assert!(
             stderr.contains("1 of 2 shards") && stderr.contains(state),
             "{stderr}"
