@@ -61,7 +61,11 @@ impl Timeouts {
     pub(crate) fn ping(&self) -> Limit {
         Limit {
             time: self.ping,
-            setting: "pool.connect_timeout_ms",
+            setting: if self.ping > self.connect {
+                "pool.commit_timeout_ms"
+            } else {
+                "pool.connect_timeout_ms"
+            },
         }
     }
 
