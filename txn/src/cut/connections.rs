@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Connections are closed after this time without use, as are those to a removed shard.
-const IDLE_TIME: Duration = Duration::from_secs(60);
+const IDLE_TIME: Duration = Duration::from_secs(300);
 
 /// The connections that one cut uses, by shard.
 pub(super) type ShardConns = BTreeMap<ShardId, ServerConn>;
