@@ -18,7 +18,7 @@ mod config;
 pub mod cut;
 pub mod deadlock;
 mod gid;
-pub mod in_doubt;
+pub mod in_doubt_listing;
 pub mod key_updates;
 pub mod manual_resolution;
 mod mode;

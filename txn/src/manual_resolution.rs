@@ -4,7 +4,7 @@
 //! operator then decides, and all participants must be resolved the same way.
 
 use crate::Gid;
-use crate::in_doubt::{
+use crate::in_doubt_listing::{
     BranchState, CoordinatorState, InDoubtBranch, ShardConnections, coordinator_state, list,
 };
 use crate::recovery_service::force_decision;

@@ -9,8 +9,8 @@ use catalog::{Catalog, Change, ChangeResult};
 use meta_client::MetaError;
 use shard::Decision;
 use txn::Gid;
-use txn::in_doubt;
-use txn::in_doubt::{InDoubtBranch, ShardConnections};
+use txn::in_doubt_listing;
+use txn::in_doubt_listing::{InDoubtBranch, ShardConnections};
 use txn::manual_resolution::validate;
 
 /// A request to resolve an in-doubt transaction.
@@ -32,7 +32,7 @@ fn gid(text: &str) -> Result<Gid, MetaError> {
 /// Lists the in-doubt branches on all shards.
 pub(crate) async fn list(cluster: &Cluster) -> TransactionList {
     let catalog = cluster.catalog();
-    let found = in_doubt::list(&mut ShardConnections::new(&cluster.shards, &catalog)).await;
+    let found = in_doubt_listing::list(&mut ShardConnections::new(&cluster.shards, &catalog)).await;
     let unreachable = found
         .unreachable
         .into_iter()
@@ -52,7 +52,7 @@ fn view(catalog: &Catalog, waiting: &InDoubtBranch) -> InDoubtBranchView {
         transaction: xid.gid.to_string(),
         coordinator: catalog.shard_name(xid.gid.coordinator()).to_string(),
         shard: catalog.shard_name(xid.shard).to_string(),
-        age_ms: in_doubt::age(xid.gid).as_millis() as u64,
+        age_ms: in_doubt_listing::age(xid.gid).as_millis() as u64,
         decision: waiting.text(),
     }
 }
@@ -62,8 +62,8 @@ pub(crate) async fn show(cluster: &Cluster, name: &str) -> Result<TransactionVie
     let gid = gid(name)?;
     let catalog = cluster.catalog();
     let mut servers = ShardConnections::new(&cluster.shards, &catalog);
-    let record = in_doubt::coordinator_state(&mut servers, gid).await;
-    let (status, description) = in_doubt::status(gid, &record, cluster.decision_retention);
+    let record = in_doubt_listing::coordinator_state(&mut servers, gid).await;
+    let (status, description) = in_doubt_listing::status(gid, &record, cluster.decision_retention);
     Ok(TransactionView {
         transaction: gid.to_string(),
         coordinator: catalog.shard_name(gid.coordinator()).to_string(),

@@ -10,7 +10,7 @@ use catalog::{ShardId, TableName};
 use errors::TransactionError;
 use router::plan::ddl::steps::shards_of;
 use std::rc::Rc;
-use txn::in_doubt::age;
+use txn::in_doubt_listing::age;
 use txn::undo::policy::cascade_children;
 use txn::undo::setup::UndoSetup;
 

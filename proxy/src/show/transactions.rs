@@ -6,8 +6,8 @@ use crate::session::{ExecResult, Session};
 use crate::show;
 use errors::TransactionError;
 use txn::Gid;
-use txn::in_doubt;
-use txn::in_doubt::{InDoubtList, ShardConnections};
+use txn::in_doubt_listing;
+use txn::in_doubt_listing::{InDoubtList, ShardConnections};
 use wire::resultset::ResultSet;
 
 /// Parses a global transaction id.
@@ -27,10 +27,10 @@ pub(crate) async fn status(session: &mut Session, name: &str, run: Run<'_>) -> E
     let shared = session.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
     let state = session
-        .cancellable(in_doubt::coordinator_state(&mut servers, gid))
+        .cancellable(in_doubt_listing::coordinator_state(&mut servers, gid))
         .await?;
     let retention = shared.transactions.decision_retention();
-    let (status, description) = in_doubt::status(gid, &state, retention);
+    let (status, description) = in_doubt_listing::status(gid, &state, retention);
     let mut set =
         ResultSet::with_text_columns(&["Transaction", "Coordinator", "Status", "Description"]);
     set.row([&gid.to_string(), &coordinator.name, status, description].map(str::to_string));
@@ -41,7 +41,9 @@ pub(crate) async fn status(session: &mut Session, name: &str, run: Run<'_>) -> E
 pub(crate) async fn all(session: &mut Session, run: Run<'_>) -> ExecResult {
     let shared = session.worker.shared.clone();
     let mut servers = ShardConnections::new(&shared.directory, run.catalog);
-    let found = session.cancellable(in_doubt::list(&mut servers)).await?;
+    let found = session
+        .cancellable(in_doubt_listing::list(&mut servers))
+        .await?;
     let InDoubtList {
         branches,
         unreachable,
@@ -55,7 +57,7 @@ pub(crate) async fn all(session: &mut Session, run: Run<'_>) -> ExecResult {
             gid.to_string(),
             run.catalog.shard_name(gid.coordinator()).to_string(),
             run.catalog.shard_name(shard).to_string(),
-            format!("{:.1} s", in_doubt::age(gid).as_secs_f64()),
+            format!("{:.1} s", in_doubt_listing::age(gid).as_secs_f64()),
             branch.text(),
         ]);
     }

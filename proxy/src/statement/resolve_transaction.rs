@@ -8,7 +8,7 @@ use crate::show::transactions::gid;
 use catalog::Change;
 use shard::Decision;
 use sql::resolve_transaction::Resolve;
-use txn::in_doubt::ShardConnections;
+use txn::in_doubt_listing::ShardConnections;
 use txn::manual_resolution::validate;
 use wire::reply::OkPacket;
 

@@ -21,7 +21,7 @@ use shard::account::kill_other_sessions;
 use std::time::Duration;
 use supervisor::Backoff;
 use tokio::time::Instant;
-use txn::in_doubt;
+use txn::in_doubt_listing;
 
 /// Polling intervals for the job's state, and for conditions during an attempt.
 const JOB_POLL: Duration = Duration::from_millis(200);
@@ -192,12 +192,12 @@ async fn unresolved_transaction(
     shard: ShardId,
     age: Duration,
 ) -> Option<String> {
-    let mut all = in_doubt::ShardConnections::new(&servers.shards, catalog);
-    let found = in_doubt::list(&mut all).await;
+    let mut all = in_doubt_listing::ShardConnections::new(&servers.shards, catalog);
+    let found = in_doubt_listing::list(&mut all).await;
     if let Some((silent, why)) = found.unreachable.first() {
         return Some(format!("{}: {why}", servers.name(*silent)));
     }
-    let old = |w: &&in_doubt::InDoubtBranch| in_doubt::age(w.xid.gid) >= age;
+    let old = |w: &&in_doubt_listing::InDoubtBranch| in_doubt_listing::age(w.xid.gid) >= age;
     let mut branches = found.branches.iter().filter(old);
     let needs = branches.find(|w| [w.xid.shard, w.xid.gid.coordinator()].contains(&shard))?;
     let gid = needs.xid.gid;

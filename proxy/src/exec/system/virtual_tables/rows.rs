@@ -14,8 +14,8 @@ use peers::call::{
 };
 use router::analyze::system_tables::virtual_tables::VirtualTable;
 use stats::{DigestOrder, merge_partitions};
-use txn::in_doubt;
-use txn::in_doubt::ShardConnections;
+use txn::in_doubt_listing;
+use txn::in_doubt_listing::ShardConnections;
 
 /// Returns the rows of a virtual table, querying all proxies if it holds per-proxy data.
 pub(super) async fn of(
@@ -55,7 +55,9 @@ pub(super) async fn of(
         VirtualTable::GlobalTransactions => {
             let shared = session.worker.shared.clone();
             let mut servers = ShardConnections::new(&shared.directory, catalog);
-            let found = session.cancellable(in_doubt::list(&mut servers)).await?;
+            let found = session
+                .cancellable(in_doubt_listing::list(&mut servers))
+                .await?;
             cluster::global_transactions(catalog, &found)
         }
         VirtualTable::Partitions => {

@@ -9,8 +9,8 @@ use peers::{PeerOutcome, PeerReplies};
 use schema::size::TableSizes;
 use stats::{PartitionKey, PartitionLoad};
 use std::collections::BTreeMap;
-use txn::in_doubt;
-use txn::in_doubt::InDoubtList;
+use txn::in_doubt_listing;
+use txn::in_doubt_listing::InDoubtList;
 
 pub(super) fn shards(worker: &Worker, catalog: &Catalog) -> Rows {
     let handles = worker.shared.shards();
@@ -90,7 +90,7 @@ pub(super) fn global_transactions(catalog: &Catalog, found: &InDoubtList) -> Row
             gid.to_string().into(),
             catalog.shard_name(gid.coordinator()).into(),
             catalog.shard_name(shard).into(),
-            (in_doubt::age(gid).as_millis() as u64).into(),
+            (in_doubt_listing::age(gid).as_millis() as u64).into(),
             branch.text().into(),
         ]
     });
