@@ -4,8 +4,33 @@ use crate::commands::engine::EngineCommand;
 use crate::conn::ServerConn;
 use crate::error::ShardError;
 use catalog::{Capability, TableName};
+use errors::number::{
+    ER_BAD_DB_ERROR, ER_DBACCESS_DENIED_ERROR, ER_INVALID_CHARACTER_STRING, ER_NO_DB_ERROR,
+    ER_PROCACCESS_DENIED_ERROR, ER_SP_DOES_NOT_EXIST, ER_SP_WRONG_NAME,
+    ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR, ER_TOO_LONG_IDENT,
+    ER_TRG_DOES_NOT_EXIST, ER_WRONG_DB_NAME,
+};
 use sql::ident::quote_name;
 use sql::literal::{hex_utf8, quote_string};
+
+/// The errors for a routine or trigger that does not exist, or cannot exist under its name.
+const MISSING: &[u16] = &[
+    ER_BAD_DB_ERROR,
+    ER_INVALID_CHARACTER_STRING,
+    ER_NO_DB_ERROR,
+    ER_SP_DOES_NOT_EXIST,
+    ER_SP_WRONG_NAME,
+    ER_TOO_LONG_IDENT,
+    ER_TRG_DOES_NOT_EXIST,
+    ER_WRONG_DB_NAME,
+];
+/// The errors for a definition that the account may not see.
+const DENIED: &[u16] = &[
+    ER_DBACCESS_DENIED_ERROR,
+    ER_PROCACCESS_DENIED_ERROR,
+    ER_SPECIFIC_ACCESS_DENIED_ERROR,
+    ER_TABLEACCESS_DENIED_ERROR,
+];
 
 impl ServerConn {
     /// Returns the CREATE statement of a table, or of a temporary table that shadows it.
@@ -20,8 +45,14 @@ impl ServerConn {
         kind: &str,
         name: &str,
     ) -> Result<Option<(String, String)>, ShardError> {
+        if !self.has(Capability::StoredObjects) {
+            return Ok(None);
+        }
         let rows = match self.rows_of(&format!("SHOW CREATE {kind} {name}")).await {
-            Err(ShardError::Server { .. }) => return Ok(None),
+            Err(ShardError::Server { err, .. }) if MISSING.contains(&err.code) => return Ok(None),
+            Err(ShardError::Server { err, .. }) if DENIED.contains(&err.code) => {
+                return Ok(Some(Default::default()));
+            }
             rows => rows?,
         };
         let mut cells = rows.into_iter().flatten().skip(1);
