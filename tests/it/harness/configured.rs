@@ -123,7 +123,7 @@ impl ProxyProcess {
         let meta = if meta.is_empty() { &embedded } else { meta };
         let Netns { host, loopback, .. } = *netns;
         let mut text = format!(
-            "[proxy]\nlisten = \"{host}:{port}\"\n\
+            "[proxy]\nname = \"{name}\"\nlisten = \"{host}:{port}\"\n\
              tls_cert = \"{at}/cert.pem\"\n\
              tls_key = \"{at}/key.pem\"\n[meta]\n{meta}\
              [admin]\nlisten = \"{loopback}:{admin}\"\n"

@@ -118,7 +118,7 @@ async fn ddl_reaches_all_proxies_before_it_returns() {
     let node = std::fs::read_to_string(cluster.dir.join("meta/n1/port")).unwrap();
     let own = TestDir::new("second");
     let more = format!(
-        "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"second\"\n",
+        "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\n",
         node.trim(),
         cluster.dir.join("token").display(),
         own.display()

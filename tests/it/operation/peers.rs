@@ -69,7 +69,7 @@ impl MultiProxy {
         let dir = self.dir.join(name);
         std::fs::create_dir_all(&dir).unwrap();
         let meta = format!(
-            "endpoints = [\"127.0.0.1:{node}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"{name}\"\n",
+            "endpoints = [\"127.0.0.1:{node}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\n",
             self.first.dir.join("token").display(),
             dir.display()
         );

@@ -76,8 +76,7 @@ impl Rig {
         let dir = self.cluster.dir.display();
         let node = std::fs::read_to_string(self.cluster.dir.join("meta/n1/port")).unwrap();
         let meta = format!(
-            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{dir}/token\"\ndir = \"{dir}/{name}\"\nname = \
-             \"{name}\"\n",
+            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{dir}/token\"\ndir = \"{dir}/{name}\"\n",
             node.trim()
         );
         let [native, _] = verifiers("pw");

@@ -82,7 +82,7 @@ async fn characters_hidden_by_show_create_table_are_preserved() {
     let plan = ["reshard", "plan", "--rule", "w.blank", "SINGLE ON s2"];
     refused(&cluster, &plan, "has '' among the values");
     // In the shadow table, the value has the same string but a different ENUM index.
-    start(&["--auto", "--rule", "w.twice", "SINGLE ON s2"]);
+    start(&["--auto", "--no-wait", "--rule", "w.twice", "SINGLE ON s2"]);
     super::wait(&cluster, "the job reports the difference", |jobs| {
         let mut errors = jobs.iter().filter_map(|j| j["last_error"].as_str());
         errors.any(|t| t.contains("w.twice differ in the row (`id` = 7)"))

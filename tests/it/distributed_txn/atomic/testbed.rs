@@ -140,7 +140,7 @@ impl Testbed {
         let token = self.cluster.dir.join("token");
         std::fs::create_dir_all(&dir).unwrap();
         let meta = format!(
-            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\nname = \"{name}\"\n",
+            "endpoints = [\"127.0.0.1:{}\"]\ntoken_file = \"{}\"\ndir = \"{}\"\n",
             node.trim(),
             token.display(),
             dir.display()
