@@ -129,7 +129,9 @@ impl ServerSnapshot {
             Some(accounts::dump(&mut reader).await?)
         };
         let mut locks = SnapshotLocks(locker);
-        for _ in 0..LOCK_ATTEMPTS_MAX {
+        // Every attempt takes a pause in advance, even the last.
+        let mut retries = Backoff::fixed(BUSY_PAUSE).attempts(LOCK_ATTEMPTS_MAX + 1);
+        while let Some(busy_pause) = retries.next_pause() {
             if is_replica {
                 await_no_prepared_branch(&mut reader).await?;
             }
@@ -144,7 +146,7 @@ impl ServerSnapshot {
                 tokio::time::sleep(if is_blocked {
                     10 * XA_POLL_INTERVAL
                 } else {
-                    BUSY_PAUSE
+                    busy_pause
                 })
                 .await;
                 continue;

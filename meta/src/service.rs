@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use supervisor::Backoff;
 
 /// How long a starting proxy waits for its registration.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -155,8 +156,8 @@ impl Service {
     /// of the registration, because earlier changes did not wait for this proxy. Returns 0 if the service
     /// stays unreachable.
     pub async fn register(&self, clients: SocketAddr) -> u64 {
-        let until = Instant::now() + REGISTER_TIMEOUT;
-        while Instant::now() < until {
+        let mut retries = Backoff::fixed(REGISTER_POLL_INTERVAL).within(REGISTER_TIMEOUT);
+        while let Some(pause) = retries.next_pause() {
             let registered = self.registered();
             let epoch = self.handle().watch().borrow().epoch;
             if registered.incarnation != 0 && epoch >= registered.epoch {
@@ -169,7 +170,7 @@ impl Service {
                 // The service was already unreachable during startup.
                 Service::Remote(remote) if remote.is_cached() => break,
                 // The client's lease task registers the proxy.
-                Service::Remote(_) => tokio::time::sleep(REGISTER_POLL_INTERVAL).await,
+                Service::Remote(_) => tokio::time::sleep(pause).await,
             }
         }
         0

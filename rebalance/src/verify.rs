@@ -11,7 +11,7 @@ use crate::server::connections::{Role, ShardConns};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
-use supervisor::Backoff;
+use supervisor::{Backoff, Retries};
 
 /// How often mismatches are rechecked before they count as different.
 const RECHECK_ROUNDS: u32 = 10;
@@ -131,7 +131,7 @@ pub(crate) struct VerifyPass {
     low: Option<Vec<Literal>>,
     /// Chunks verified in the current table.
     chunks: u64,
-    rounds: u32,
+    rechecks: Retries,
     mismatches: BTreeSet<Mismatch>,
 }
 
@@ -151,7 +151,7 @@ impl VerifyPass {
             side: 0,
             low: None,
             chunks: 0,
-            rounds: 0,
+            rechecks: Backoff::fixed(RECHECK_PAUSE).attempts(RECHECK_ROUNDS + 1),
             mismatches: BTreeSet::new(),
         }
     }
@@ -168,12 +168,10 @@ impl VerifyPass {
     ) -> Result<PassProgress, ReshardError> {
         let verifier = &mut self.verifier;
         if self.table == verifier.shared.tables.len() {
-            if self.mismatches.is_empty() || self.rounds == RECHECK_ROUNDS {
+            if self.mismatches.is_empty() || !self.rechecks.wait().await {
                 collisions::check(&verifier.shared, streams, &self.mismatches).await?;
                 return Ok(PassProgress::Complete(std::mem::take(&mut self.mismatches)));
             }
-            self.rounds += 1;
-            tokio::time::sleep(RECHECK_PAUSE).await;
             self.mismatches = verifier.recheck(&self.mismatches).await?;
             return Ok(PassProgress::Partial(self.table, 0));
         }

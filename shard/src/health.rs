@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 use tokio::sync::watch;
 
 /// Share of max_prepared_stmt_count from which cached statements are evicted.
@@ -279,9 +280,9 @@ async fn keep_checking(
     timing: HealthTiming,
 ) {
     let mut conn = None;
-    let mut pause = timing.interval;
+    let mut backoff = Backoff::fixed(timing.interval);
     loop {
-        tokio::time::sleep(pause).await;
+        backoff.pause().await;
         let Some(health) = health.upgrade().filter(|_| !login.term.has_ended()) else {
             return;
         };
@@ -290,10 +291,10 @@ async fn keep_checking(
             .check(login, &mut conn, kind, timing.down_after)
             .await;
         supervisor::succeeded();
-        pause = match (before, health.status()) {
-            (_, HealthStatus::Up) => timing.interval,
-            (HealthStatus::Up, _) => timing.retry,
-            _ => (pause * 2).min(timing.interval),
+        backoff = match (before, health.status()) {
+            (_, HealthStatus::Up) => Backoff::fixed(timing.interval),
+            (HealthStatus::Up, _) => Backoff::doubling(timing.retry, timing.interval),
+            _ => backoff,
         };
     }
 }

@@ -18,6 +18,7 @@ use shared_poll::CleanPoll;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -231,23 +232,24 @@ impl Peers {
     pub async fn call_all_with_retries<A: Rpc>(&self, rpc: A) -> PeerReplies<A::Reply> {
         let began = tokio::time::Instant::now();
         let usual = self.config().catalog_sync_timeout();
-        let may_retry = || A::IDEMPOTENT && began.elapsed() < self.retry_time(usual);
+        // The deadline follows the measured latency.
+        let retries = || Backoff::fixed(RETRY_DELAY).until(began + self.retry_time(usual));
         let is_late =
             |reply: &PeerOutcome<A::Reply>| matches!(reply.result, Err(PeerError::TimedOut(_)));
         loop {
             let listed = self.current_proxies().await;
             if listed.stale.is_none() {
                 let replies = self.call_with(&listed.proxies, rpc.clone()).await;
-                if !replies.per_proxy.iter().any(is_late) || !may_retry() {
+                let should_retry = A::IDEMPOTENT && replies.per_proxy.iter().any(is_late);
+                if !should_retry || !retries().wait().await {
                     return replies;
                 }
-            } else if !may_retry() {
+            } else if !A::IDEMPOTENT || !retries().wait().await {
                 return PeerReplies {
                     per_proxy: Vec::new(),
                     stale: listed.stale,
                 };
             }
-            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 

@@ -306,13 +306,13 @@ impl<'r> Cutover<'r> {
             collect_results(others.collect())?;
             let Some(shard) = in_use else { return Ok(()) };
             // If the server waited for the lock, another round would take just as long.
-            if Instant::now() + began.elapsed() > until {
+            let last_start = until - began.elapsed();
+            if !Backoff::fixed(IN_USE_PAUSE).until(last_start).wait().await {
                 let shard = self.servers.name(shard);
                 return Err(ReshardError::in_use(format!(
                     "a transaction on {shard} still uses the tables"
                 )));
             }
-            tokio::time::sleep(IN_USE_PAUSE).await;
         }
     }
 

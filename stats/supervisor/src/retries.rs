@@ -28,7 +28,12 @@ impl Backoff {
 
     /// Returns the length of the next pause, for a caller that waits in its own way.
     pub fn next_pause(&mut self) -> Duration {
-        let pause = self.next.min(self.max);
+        self.next_pause_up_to(self.max)
+    }
+
+    /// Like [`Self::next_pause`], with a further maximum that may change between attempts.
+    pub fn next_pause_up_to(&mut self, max: Duration) -> Duration {
+        let pause = self.next.min(self.max).min(max);
         self.next = pause.saturating_mul(2);
         pause
     }

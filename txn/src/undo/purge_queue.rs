@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use supervisor::Backoff;
 use tokio::sync::Notify;
 
 /// Minimum interval between signal statements on a shard, so that under load one statement covers many
@@ -171,10 +172,13 @@ impl PurgeQueue {
             .shared_poll(PollTask::UndoSweep, interval)
             .skipping_first();
         let mut swept_at = Instant::now();
-        let mut pause = SWEEP_INTERVAL_MIN;
+        // A period is the pause, which a request cuts short, plus the sleep after the sweep.
+        let period_max = interval.saturating_add(SWEEP_INTERVAL_MIN);
+        let mut periods = Backoff::doubling(2 * SWEEP_INTERVAL_MIN, period_max);
+        let mut pause = periods.next_pause() - SWEEP_INTERVAL_MIN;
         loop {
             let timeout = pause.min(interval.saturating_sub(swept_at.elapsed()));
-            pause = interval.min(pause * 2 + SWEEP_INTERVAL_MIN);
+            pause = periods.next_pause() - SWEEP_INTERVAL_MIN;
             let wanted = tokio::time::timeout(timeout, self.sweep_is_wanted.notified()).await;
             let is_due = swept_at.elapsed() >= interval;
             let is_routine = is_due && wanted.is_err() && pause == interval;
@@ -201,7 +205,10 @@ impl PurgeQueue {
             while let Some((name, found)) = sweeps.next().await {
                 let shard = meta.watch().borrow().shard_named(name).map(|s| s.id);
                 match (found, shard) {
-                    (Ok(SweepOutcome::AbandonedLocks), _) => pause = Duration::ZERO,
+                    (Ok(SweepOutcome::AbandonedLocks), _) => {
+                        pause = Duration::ZERO;
+                        periods.reset();
+                    }
                     // The proxy that created the undo tables may be gone.
                     (Ok(SweepOutcome::Clean), Some(shard)) => {
                         self.queue(shard).has_undo_log.notify_one()

@@ -13,6 +13,7 @@ use errors::DdlError;
 use peers::BarrierError;
 use router::plan::ddl::alter_method::AlterMethod;
 use std::time::Duration;
+use supervisor::Backoff;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -113,9 +114,9 @@ impl DdlExecutor<'_> {
         limit: Duration,
     ) -> Result<Option<ReleaseTimer>, ExecError> {
         let began = Instant::now();
-        let mut wait = FIRST_WAIT;
+        let mut waits = Backoff::doubling(FIRST_WAIT, Duration::MAX);
         loop {
-            wait = wait.min(self.pause_limit() / 2);
+            let wait = waits.next_pause_up_to(self.pause_limit() / 2);
             if self.try_drain(job, wait).await? {
                 break;
             }
@@ -130,7 +131,6 @@ impl DdlExecutor<'_> {
             let pause = tokio::time::sleep(pause);
             self.cancellable(pause).await?;
             self.await_epoch(epoch, &job.objects).await?;
-            wait *= 2;
         }
         if !plan.keeps_undo_logs {
             // No proxy may create the undo logs again before the change is complete.
