@@ -16,7 +16,7 @@ use catalog::TableName;
 use errors::number::{
     EE_WRITE, ER_BAD_NULL_ERROR, ER_CHECKREAD, ER_CONNECTION_KILLED, ER_DATA_OUT_OF_RANGE,
     ER_DISK_FULL, ER_DUP_ENTRY, ER_DUP_ENTRY_WITH_KEY_NAME, ER_ERROR_ON_WRITE, ER_GET_ERRNO,
-    ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT, ER_LOCK_TABLE_FULL, ER_LOCK_WAIT_TIMEOUT,
+    ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT, ER_LOCK_TABLE_FULL, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE,
     ER_OPTION_PREVENTS_STATEMENT, ER_OUT_OF_RESOURCES, ER_OUT_OF_SORTMEMORY, ER_OUTOFMEMORY,
     ER_QUERY_INTERRUPTED, ER_READ_ONLY_MODE, ER_RECORD_FILE_FULL, ER_SERVER_SHUTDOWN,
     ER_STATEMENT_TIMEOUT, ER_TABLE_DEF_CHANGED, ER_UNKNOWN_COM_ERROR,
@@ -226,7 +226,15 @@ impl Compensation {
         let phase = std::mem::replace(&mut self.phase, Phase::Begin);
         match (phase, response) {
             (Phase::RollBack(outcome), _) => UndoStep::End(outcome),
-            (Phase::DeleteLockRecords, UndoResponse::Done) => {
+            // The lock table is created with the first undo log of a server.
+            (
+                Phase::DeleteLockRecords,
+                UndoResponse::Refused {
+                    code: ER_NO_SUCH_TABLE,
+                    ..
+                },
+            )
+            | (Phase::DeleteLockRecords, UndoResponse::Done) => {
                 self.phase = Phase::Ready;
                 UndoStep::Ready
             }
