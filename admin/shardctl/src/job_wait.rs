@@ -98,6 +98,11 @@ impl JobCommand {
     pub(crate) async fn report(&self, client: &Client) -> CliResult {
         let mut jobs = all_jobs(client).await.map_err(lost_contact)?;
         jobs.retain(|view| self.jobs.contains(&view.job));
+        // A new job can fail before even a command with --no-wait returns.
+        let has_failed = |view: &&JobView| view.job > self.previous_job && view.state == "failed";
+        if let Some(failed) = jobs.iter().find(has_failed) {
+            has_reached(Until::Completed, failed, None)?;
+        }
         if client.format == Format::Json {
             return json(&JobCommandOutput {
                 response: &self.response,

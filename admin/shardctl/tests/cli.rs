@@ -126,6 +126,10 @@ fn index_job(state: &str) -> Value {
 
 /// Returns `index rebuild` for a fake admin port, whose job runs for two requests and is then in `state`.
 fn rebuild_reaching(state: &'static str) -> Command {
+    rebuild_between("running", state)
+}
+
+fn rebuild_between(first_state: &'static str, state: &'static str) -> Command {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -135,7 +139,7 @@ fn rebuild_reaching(state: &'static str) -> Command {
             let body = match number {
                 0 => json!([]),
                 1 => json!({ "dry_run": false, "result": result, "notes": [] }),
-                2 | 3 => json!([index_job("running")]),
+                2 | 3 => json!([index_job(first_state)]),
                 _ => json!([index_job(state)]),
             };
             let length = body.to_string().len();
@@ -169,6 +173,14 @@ fn a_job_that_does_not_complete_fails_its_command() {
             "{stderr}"
         );
     }
+}
+
+#[test]
+fn a_job_that_fails_at_once_fails_a_command_that_does_not_wait() {
+    let mut command = rebuild_between("failed", "failed");
+    let out = command.arg("--no-wait").output().unwrap();
+    assert_eq!(out.status.code(), Some(1), "{out:?}");
+    assert!(String::from_utf8_lossy(&out.stderr).contains("job 7 failed"));
 }
 
 #[test]
