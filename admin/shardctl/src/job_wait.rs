@@ -70,8 +70,11 @@ impl JobCommand {
         for note in &response.notes {
             client.say(&format!("note: {note}"));
         }
+        let named = Vec::from_iter(response.notes.iter().filter_map(|note| started_job(note)));
         let jobs = match &command {
             _ if options.dry_run => Vec::new(),
+            // Other commands may have started resharding jobs at the same time.
+            AdminCommand::Reshard { .. } if !named.is_empty() => named,
             AdminCommand::SetReshardGoal { job, .. } | AdminCommand::ControlJob { job, .. } => {
                 vec![*job]
             }
@@ -141,7 +144,13 @@ impl JobCommand {
     }
 }
 
-/// Returns true if `command` starts jobs of this kind. Its response does not name them.
+/// Returns the id in the note with which the API announces a new resharding job.
+fn started_job(note: &str) -> Option<u64> {
+    let (job, _) = note.strip_prefix("resharding job ")?.split_once(": ")?;
+    job.parse().ok()
+}
+
+/// Returns true if `command` starts jobs of this kind.
 fn starts(command: &AdminCommand, view: &JobView) -> bool {
     let is_backup = |verb: &str| view.job_type == "backup" && view.description.starts_with(verb);
     match command {
@@ -354,6 +363,12 @@ mod tests {
         last.update(&view, start + STALL_LIMIT * 2)
             .err()
             .map(|error| error.code)
+    }
+
+    #[test]
+    fn only_the_announcement_names_a_started_job() {
+        assert_eq!(started_job("resharding job 56: move a.t"), Some(56));
+        assert_eq!(started_job("resharding job 57 is paused: full"), None);
     }
 
     #[test]
