@@ -88,7 +88,8 @@ package: install-package-tools portable
 image: install-image-tools portable
 	deploy/image/build.sh
 
-quickstart: install-servers $(if $(findstring --postgres,$(ARGS)),install-postgres)
+quickstart: $(if $(filter --server --server=%,$(ARGS)),,install-servers) \
+  $(if $(findstring --postgres,$(ARGS)),install-postgres)
 	$(HUGE_PAGES) cargo build --profile quickstart
 	$(TARGET)/quickstart/shardwright quickstart $(ARGS)
 

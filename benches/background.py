@@ -51,16 +51,20 @@ def settings(*arguments):
     return subprocess.check_output([shardctl, "settings", *arguments], text=True)
 
 
-def apply(values):
+def apply(values, settle_seconds=0.5):
     for name, value in values.items():
         settings("set", name, value)
-    time.sleep(0.5)
+    time.sleep(settle_seconds)
+
+
+def monitoring_values():
+    listed = settings("list").split()
+    return {"on": {name: listed[listed.index(name) + 1] for name in MONITORING},
+            "off": dict.fromkeys(MONITORING, "0")}
 
 
 def measure_monitoring(options, pids):
-    listed = settings("list").split()
-    values = {"on": {name: listed[listed.index(name) + 1] for name in MONITORING},
-              "off": dict.fromkeys(MONITORING, "0")}
+    values = monitoring_values()
     write_cost.run("update", options.seconds, options.proxy, pids)  # opens the pools and warms the caches
     capped.cap(pids)
     order = ["on", "off"]
@@ -96,4 +100,5 @@ def main():
         measure_monitoring(options, [primary.pid for primary in primaries])
 
 
-main()
+if __name__ == "__main__":
+    main()

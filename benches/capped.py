@@ -1,4 +1,4 @@
-"""Runs sysbench on local servers with capped CPUs, for write_cost.py, tpcc.py and background.py.
+"""Runs sysbench on local servers with capped CPUs, for the other benchmarks.
 
 The proxy and the plain server take root with the password in PASSWORD (default none). A cap is PERCENT of a
 core (default 20; 0 for none), so that the server is the bottleneck, as on its own machine.
@@ -61,10 +61,14 @@ def cap(pids):
         atexit.register(subprocess.run, [*shell, "free", pid])
 
 
-def sysbench(port, *arguments):
+def sysbench_command(port, *arguments):
     login = ["--mysql-host=127.0.0.1", f"--mysql-port={port}", "--mysql-user=root",
              f"--mysql-password={PASSWORD}"]
-    done = subprocess.run(["sysbench", *login, *arguments], stdout=subprocess.PIPE, text=True)
+    return ["sysbench", *login, *arguments]
+
+
+def sysbench(port, *arguments):
+    done = subprocess.run(sysbench_command(port, *arguments), stdout=subprocess.PIPE, text=True)
     if done.returncode or "FATAL" in done.stdout:
         raise SystemExit(f"sysbench failed on port {port}:\n{done.stdout}")
     return done.stdout

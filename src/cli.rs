@@ -29,11 +29,13 @@ pub(crate) struct Cli {
 /// Server roles and tools.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Start a local cluster: MariaDB shards, a proxy and a demo database.
+    /// Start a local cluster: MariaDB or MySQL shards, a proxy and a demo database.
     #[command(
         after_help = "Examples:\n  shardwright quickstart --shards 4 --detach\n  \
         shardwright quickstart --load\n  \
         shardwright quickstart --replicas 2\n  \
+        shardwright quickstart --server /usr/sbin/mysqld --replicas 1\n  \
+        shardwright quickstart --external-user shardwright_manager --external-password-file db1.password\n  \
         shardwright quickstart --add-shards 2 --spread\n  \
         shardwright quickstart --dir drill --restore /mnt/backups --mysql-port 3407 --admin-port 8180\n  \
         shardwright quickstart --stop\n  shardwright quickstart --fresh"
@@ -81,6 +83,9 @@ pub(crate) struct QuickstartArgs {
     /// Number of replicas of each shard [default: 0; with --add-shards, as many as the first shard has].
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u16).range(0..=4))]
     pub(crate) replicas: Option<u16>,
+    /// The mysqld or mariadbd that runs the shards; remembered until --fresh [default: mariadbd].
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["stop", "add_shards", "start_servers"])]
+    pub(crate) server: Option<PathBuf>,
     /// Number of PostgreSQL shards, named pg1, pg2 and so on. Makes READ COMMITTED the default.
     #[arg(long, value_name = "COUNT", default_value_t = 0,
         value_parser = clap::value_parser!(u16).range(0..=16),
@@ -128,6 +133,18 @@ pub(crate) struct QuickstartArgs {
     /// With --restore: the file with the encryption key.
     #[arg(long, value_name = "FILE", requires = "restore")]
     pub(crate) key_file: Option<PathBuf>,
+    /// The account on external servers; pass it at every start [default: root, without a password].
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["stop", "add_shards", "start_servers"])]
+    pub(crate) external_user: Option<String>,
+    /// The file with the password of --external-user.
+    #[arg(long, value_name = "FILE", requires = "external_user")]
+    pub(crate) external_password_file: Option<PathBuf>,
+    /// PEM file with the CA of the external servers' certificates; makes TLS to them required.
+    #[arg(long, value_name = "FILE", requires = "external_user")]
+    pub(crate) external_tls_ca: Option<PathBuf>,
+    /// Enable the change stream, so that binlog consumers can attach to the proxy.
+    #[arg(long, conflicts_with_all = ["postgres", "stop", "add_shards", "start_servers"])]
+    pub(crate) stream: bool,
     /// Do not create the demo database.
     #[arg(long)]
     pub(crate) no_demo: bool,

@@ -77,6 +77,9 @@ pub(crate) struct Config {
     /// The account for shards that are added at runtime; name, host and port are ignored.
     #[serde(default)]
     pub(crate) new_shards: Option<ShardConfig>,
+    /// A quickstart's account for external servers; `new_shards` is that of the servers which it starts.
+    #[serde(skip)]
+    pub(crate) external_account: Option<ShardConfig>,
     /// The account for PostgreSQL shards.
     #[serde(default)]
     pub(crate) postgres: Option<control::PostgresConfig>,

@@ -1,6 +1,7 @@
-//! `shardwright quickstart`: starts a local cluster with MariaDB shards, a proxy and a demo database.
+//! `shardwright quickstart`: starts a local cluster with shards, a proxy and a demo database.
 
 mod certificate;
+mod change_stream;
 mod demo;
 mod load;
 mod meta_nodes;
@@ -8,6 +9,8 @@ mod postgres;
 mod replicas;
 mod restore;
 mod scale_out;
+mod server_program;
+mod server_setup;
 pub(crate) mod servers;
 mod time_zones;
 
@@ -21,6 +24,8 @@ use meta_client::token;
 use meta_nodes::Nodes;
 use peers::PeersConfig;
 use proxy::config::{PoolConfig, ProxyConfig, UserConfig};
+use server_program::{SERVER_FILE, ServerProgram};
+use server_setup::TEMPLATE_DIR;
 use servers::Server;
 use stats::config::{HistoryConfig, SlowLogConfig};
 use std::io::{BufRead, BufReader};
@@ -73,11 +78,23 @@ pub(crate) fn run(args: &QuickstartArgs) -> Result<()> {
             args.dir.display()
         );
     }
+    let program = args
+        .server
+        .as_deref()
+        .map(ServerProgram::find)
+        .transpose()?;
+    if let Some(account) = external_account(args) {
+        // Reports an unusable file before anything is deleted or started.
+        account.privileged_login(Default::default())?;
+    }
     if args.fresh {
         servers::stop_all(&dir)?;
         remove(&dir)?;
     }
     std::fs::create_dir_all(&dir).map_err(|e| anyhow!("{}: {e}", dir.display()))?;
+    if let Some(program) = program {
+        program.record(&dir)?;
+    }
     if args.detach {
         return detach(args, &dir);
     }
@@ -105,7 +122,15 @@ fn still_running(dir: &Path) -> Option<i32> {
 
 fn remove(dir: &Path) -> Result<()> {
     // Remove only what a quickstart creates, so that a wrong --dir does not destroy other files.
-    for name in ["shards", "replicas", "postgres", "meta", "history"] {
+    let _ = std::fs::remove_file(dir.join(SERVER_FILE));
+    for name in [
+        "shards",
+        "replicas",
+        "postgres",
+        "meta",
+        "history",
+        TEMPLATE_DIR,
+    ] {
         let path = dir.join(name);
         if path.exists() {
             std::fs::remove_dir_all(&path).map_err(|e| anyhow!("{}: {e}", path.display()))?;
@@ -119,7 +144,7 @@ fn stop(dir: &Path) -> Result<()> {
         Some(pid) => {
             servers::terminate(pid);
             let mut retries = Backoff::fixed(Duration::from_millis(50)).within(STOP_TIMEOUT);
-            while servers::is_alive(pid) {
+            while servers::is_running(pid) {
                 if !retries.wait_blocking() {
                     bail!("timed out waiting for process {pid} to exit");
                 }
@@ -196,12 +221,13 @@ fn foreground(args: &QuickstartArgs, dir: &Path) -> Result<()> {
 
 fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
     let runtime = role::proxy::runtime()?;
+    let program = ServerProgram::of(dir)?;
     let token_file = dir.join("token");
     token::read_or_create(&token_file)?;
     let first = args.server_ports_from.to_string();
     std::fs::write(dir.join(servers::PORTS_FROM_FILE), first)?;
     if let Some(location) = &args.restore {
-        runtime.block_on(restore::run(args, dir, location))?;
+        runtime.block_on(restore::run(args, dir, location, program.flavor))?;
     }
     let nodes = start_nodes(args, dir, &token_file)?;
     let count = if servers::is_restored(dir) {
@@ -231,10 +257,14 @@ fn serve(args: &QuickstartArgs, dir: &Path) -> Result<()> {
             demo::create(proxy.address, print_line).await?;
         }
         postgres::attach(dir, &admin, &postgres, print_line).await?;
+        if args.stream {
+            print_line("enabling the change stream");
+            change_stream::enable(dir, &admin).await?;
+        }
         let mut signals = role::Signals::install()?;
         let primary = |first| replicas::primary(first, &replicas, &instances).clone();
         let primaries = Vec::from_iter(servers.iter().map(primary));
-        let mut text = welcome(args, &proxy.address, &primaries);
+        let mut text = welcome(args, &program.client(), &proxy.address, &primaries);
         if let Some(first) = primaries.first().filter(|_| !replicas.is_empty()) {
             text += &replicas::commands(args, first);
         }
@@ -353,12 +383,22 @@ fn config(args: &QuickstartArgs, dir: &Path, servers: &[Server], nodes: &[String
             manager_user: "root".to_string(),
             ..Default::default()
         }),
+        external_account: external_account(args),
         postgres: postgres::account(dir),
         users: vec![UserConfig {
             name: "root".to_string(),
             password: Vec::new(),
         }],
     }
+}
+
+fn external_account(args: &QuickstartArgs) -> Option<ShardConfig> {
+    Some(ShardConfig {
+        manager_user: args.external_user.clone()?,
+        manager_password_file: args.external_password_file.clone(),
+        tls_ca: args.external_tls_ca.clone(),
+        ..Default::default()
+    })
 }
 
 fn slow_log(args: &QuickstartArgs, dir: &Path) -> SlowLogConfig {
@@ -371,7 +411,12 @@ fn slow_log(args: &QuickstartArgs, dir: &Path) -> SlowLogConfig {
     }
 }
 
-fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> String {
+fn welcome(
+    args: &QuickstartArgs,
+    client: &str,
+    address: &SocketAddr,
+    servers: &[Server],
+) -> String {
     let mut out = String::new();
     let mut line = |s: &str| {
         out.push_str(s);
@@ -384,7 +429,7 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     let has_demo = !args.no_demo && !servers::is_restored(&args.dir);
     let database = if has_demo { " shop" } else { "" };
     line(&format!(
-        "  connect      mariadb --host 127.0.0.1 --port PORT --user root{database}"
+        "  connect      {client} --host 127.0.0.1 --port PORT --user root{database}"
     ));
     line("               (user root, no password, this machine only)");
     line("  dashboard    http://127.0.0.1:ADMIN/");
@@ -393,7 +438,7 @@ fn welcome(args: &QuickstartArgs, address: &SocketAddr, servers: &[Server]) -> S
     }
     for s in servers {
         line(&format!(
-            "  shard {:<6} mariadb --host 127.0.0.1 --port {} --user root     (behind the proxy)",
+            "  shard {:<6} {client} --host 127.0.0.1 --port {} --user root     (behind the proxy)",
             s.name, s.port
         ));
     }

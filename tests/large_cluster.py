@@ -83,11 +83,13 @@ def spread(values):
 class Cluster:
     """The processes, named p0.. (proxies), s0.. (first primaries), r0.. (their replicas) and meta."""
 
-    def __init__(self, options):
+    manager = 'manager_user = "root"'
+
+    def __init__(self, options, directory=None):
         self.options = options
         is_roomy = shutil.disk_usage("/dev/shm").free > 8 << 30
         parent = os.environ.get("SHARDWRIGHT_TEST_DIR", "/dev/shm" if is_roomy else None)
-        self.directory = Path(tempfile.mkdtemp(prefix="large-cluster-", dir=parent))
+        self.directory = directory or Path(tempfile.mkdtemp(prefix="large-cluster-", dir=parent))
         self.token = self.directory / "token"
         self.proxies = [f"p{n}" for n in range(options.proxies)]
         self.shards = [f"s{n}" for n in range(options.shards)]
@@ -119,17 +121,23 @@ class Cluster:
         return connect(self.ports[proxy], password=PASSWORD, database=database)
 
     def shardctl(self, *arguments, check=True):
-        command = [self.options.bin_dir / "shardctl", "--endpoint", self.address("p0-admin")]
+        endpoints = ",".join(self.address(f"{proxy}-admin") for proxy in self.proxies)
+        command = [self.options.bin_dir / "shardctl", "--endpoint", endpoints]
         command += ["--token-file", self.token, *arguments]
         return subprocess.run(command, check=check, stdout=subprocess.PIPE, text=True, timeout=TIMEOUT_S)
 
-    def start_servers(self):
+    def mariadb_template(self):
+        """Returns a new server's data directory, to be copied."""
         template = self.directory / "template"
         install = ["mariadb-install-db", "--no-defaults", f"--datadir={template}", "--skip-test-db"]
         install += ["--auth-root-authentication-method=normal", *SMALL_SERVER]
-        subprocess.run(install, check=True, stdout=subprocess.DEVNULL)
+        if not template.exists():
+            subprocess.run(install, check=True, stdout=subprocess.DEVNULL)
+        return template
+
+    def start_servers(self):
         for name in self.servers:
-            data = shutil.copytree(template, self.directory / name)
+            data = shutil.copytree(self.mariadb_template(), self.directory / name)
             own = [f"--user={getpass.getuser()}", f"--datadir={data}", f"--socket={data}.sock"]
             own += [f"--port={self.ports[name]}", f"--server-id={self.ports[name]}"]
             self.spawn(name, "mariadbd", "--no-defaults", *own, *SMALL_SERVER, *DURABLE_SERVER)
@@ -152,9 +160,10 @@ class Cluster:
             '[[users]]\nname = "root"',
             subprocess.check_output([binary, "hash-password"], input=PASSWORD, text=True),
         ]
+        lines += ['[new_shards]\nname = "new"\nhost = "127.0.0.1"', self.manager]
         for shard in self.shards:
             lines.append(f'[[shards]]\nname = "{shard}"\nhost = "127.0.0.1"\nport = {self.ports[shard]}')
-            lines.append('manager_user = "root"')
+            lines.append(self.manager)
         config = self.directory / f"{name}.toml"
         config.write_text("\n".join(lines))
         began = time.monotonic()
@@ -163,18 +172,21 @@ class Cluster:
             wait_for(f"a statement on {name}", lambda: query(client, "SELECT 1"))
         report(f"start-up of {name}: {time.monotonic() - began:.1f} s")
 
+    def start_meta(self, *options):
+        node = ["meta", *options, "--id", "1", "--dir", self.directory / "meta"]
+        node += ["--listen", self.address("meta"), "--token-file", self.token]
+        self.spawn("meta", self.options.bin_dir / "shardwright", *node)
+
     def start(self):
         self.start_servers()
         report(f"started {len(self.servers)} servers in {self.directory}")
         self.token.touch(mode=0o600)
         self.token.write_text(secrets.token_hex(16))
-        node = ["meta", "--init", "--id", "1", "--dir", self.directory / "meta"]
-        node += ["--listen", self.address("meta"), "--token-file", self.token]
-        self.spawn("meta", self.options.bin_dir / "shardwright", *node)
+        self.start_meta("--init")
         for proxy in self.proxies:
             self.start_proxy(proxy)
         for shard, replica in self.replicas.items():
-            self.shardctl("instance", "add", shard, "127.0.0.1", "--port", str(self.ports[replica]))
+            self.shardctl("instance", "add", shard, "127.0.0.1", "--port", str(self.ports[replica]), "--yes")
 
     def stop(self):
         for process in self.processes.values():
@@ -404,17 +416,22 @@ def main():
     parser.add_argument("--tables", type=int, default=2_000)
     parser.add_argument("--sharded", type=int, default=100, help="how many of the tables are sharded")
     parser.add_argument("--idle-seconds", type=int, default=30, help="duration of the idle measurement")
+    return run_on_cluster(parser, Cluster, run)
+
+
+def run_on_cluster(parser, cluster_class, test):
+    """Runs `test` on a new cluster, cleans up, and returns the exit code."""
     parser.add_argument("--port", type=int, default=26_000, help="the first port, which is a proxy's")
     parser.add_argument("--keep", action="store_true", help="wait for Ctrl-C or SIGTERM before cleaning up")
     options = parser.parse_args()
     os.environ["PATH"] += ":/usr/sbin"
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda *_: sys.exit(1))
-    cluster = Cluster(options)
+    cluster = cluster_class(options)
     status = 0
     try:
         try:
-            run(cluster)
+            test(cluster)
             report("passed")
         except Exception:
             status = 1

@@ -61,6 +61,13 @@ on_mysql() {
     SHARDWRIGHT_MYSQL=$target/mysql-$1 run "mysql-$1" "--test it" "${@:2}"
 }
 
+# change_stream OPTION...
+change_stream() {
+  tests/applications/install.sh "$target/applications" debezium &&
+    tests/change_stream.py "$target/debug" "$@" --debezium "$target/applications/debezium" &&
+    tests/change_stream.py "$target/debug" "$@" --only cases
+}
+
 parts="\
 sql            SQL, protocol and administration, with all seeds and repetitions
 transactions   workloads under lost messages, kills and freezes, 4 rounds
@@ -71,14 +78,17 @@ failover       100 failovers on MariaDB, lost zones, and the other tests of repl
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 self-healing   40 random faults on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
+migration      the migration guide on MySQL 8.4: replay, move, go back and move again (needs micromamba)
+stream         a plain replica and Debezium follow the change stream through faults; then its cases
+stream-mysql   the same on MySQL 8.4 (needs micromamba)
 backup         10 restores to random times in each mode and on MySQL 8.4; S3; physical backups (needs micromamba)
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 gather         the corpora and the locking tests with forced gather, on MariaDB and MySQL 8.4 (needs micromamba)
-applications   Gitea, MediaWiki, Django, Spring Batch, and dump and archive tools (needs micromamba)
+applications   Gitea, MediaWiki, Django, Spring Batch, Flowable, Keystone, dump and archive tools (needs micromamba)
 package        the Debian package, the RPM, the tarball, the image and the Compose file (needs micromamba, root)
-ansible        install, upgrade and scale-out on four containers, under transfers (needs root)
+ansible        lint; --check, install, upgrade and scale-out on containers (needs micromamba, root)
 helm           the chart on a real Kubernetes API server, with pods run from the image (needs micromamba, root)
 mysql-8.0      all tests with MySQL shards (needs micromamba)
 mysql-8.4      the same
@@ -102,6 +112,12 @@ soak_part() {
     large-cluster)
       make install-test-tools && cargo build --profile quickstart &&
         tests/large_cluster.py "$target/quickstart" ;;
+    migration)
+      tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 &&
+        tests/migration.py "$target/debug" "$target/mysql-8.4" &&
+        tests/migration_faults.py "$target/debug" "$target/mysql-8.4" ;;
+    stream) change_stream ;;
+    stream-mysql) tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && change_stream --mysql "$target/mysql-8.4" ;;
     backup)
       make install-backup-tools || return
       [ -x "$target/minio/bin/minio" ] ||
@@ -129,9 +145,10 @@ soak_part() {
         THREADS=1 on_mysql 8.4 mysql::corpora mysql::locks ) ;;
     applications)
       make install-application-tools && tests/applications/install.sh "$target/applications" || return
+      tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 || return
       export SHARDWRIGHT_APPLICATIONS=$target/applications
       # In compensating, MediaWiki cannot write its MyISAM table, and Gitea's many schema changes take too long.
-      run applications "--test it" applications:: &&
+      SHARDWRIGHT_MYSQL=$target/mysql-8.4 run applications "--test it" applications:: &&
         SHARDWRIGHT_TRANSACTION_MODE=compensating \
           run applications-compensating "--test it" applications::django applications::dump ;;
     package) make install-package-test-tools && tests/deploy/package.sh ;;

@@ -19,6 +19,9 @@ const subscribe = (part) => {
       if (isInUse(part)) return;
       // The server renders this HTML and escapes all statement text.
       part.innerHTML = event.data;
+      for (const badge of part.querySelectorAll("[data-badge]")) {
+        document.querySelector(`nav [data-badge="${badge.dataset.badge}"]`).innerHTML = badge.innerHTML;
+      }
     };
   };
   const stop = () => {

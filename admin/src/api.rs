@@ -25,6 +25,7 @@ mod sessions;
 mod settings;
 mod shards;
 mod statistics;
+mod stream;
 mod tables;
 mod traffic;
 mod transactions;
@@ -73,6 +74,7 @@ fn resources() -> OpenApiRouter<App> {
         .merge(reshards::routes())
         .merge(jobs::routes())
         .merge(backups::routes())
+        .merge(stream::routes())
         .merge(proxies::routes())
         .merge(sessions::routes())
         .merge(counters::routes())

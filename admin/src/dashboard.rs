@@ -6,6 +6,7 @@
 mod access;
 mod action_form;
 mod actions;
+mod activity;
 mod alerts;
 mod assets;
 mod audit;
@@ -14,13 +15,16 @@ mod charts;
 mod comparison;
 mod digest;
 mod heat_map;
+mod hot_keys;
 mod inspection;
+mod instances;
 mod jobs;
 mod live;
 mod locks;
 mod overview;
 mod page;
 mod partitions;
+mod problems;
 mod rules;
 mod running;
 mod settings;
@@ -63,7 +67,6 @@ struct DashboardState {
     /// The latest cluster snapshot, shared by all open pages.
     snapshots: SnapshotCache,
     previews: actions::Previews,
-    last_inspection: inspection::LastInspection,
 }
 
 impl Deref for Dashboard {
@@ -90,12 +93,12 @@ pub(crate) fn routes(
         has_tls,
         snapshots: SnapshotCache::default(),
         previews: actions::Previews::default(),
-        last_inspection: inspection::LastInspection::default(),
     }));
     Router::new()
         .route("/", get(overview::show))
         .route("/live/overview", get(overview::live))
         .route("/live/trends", get(trends::live))
+        .route("/activity", get(activity::show))
         .route("/slow", get(slow_log::show))
         .route("/compare", get(comparison::show))
         .route("/locks", get(locks::show))
@@ -110,7 +113,10 @@ pub(crate) fn routes(
         .route("/alerts", get(alerts::show).post(alerts::put))
         .route("/alerts/unsilence", post(alerts::unsilence))
         .route("/topology", get(topology::show))
+        .route("/instances", get(instances::show))
+        .route("/instances/{name}", get(instances::show))
         .route("/partitions", get(partitions::show))
+        .route("/hot-keys", get(hot_keys::show))
         .route("/jobs", get(jobs::show))
         .route("/live/jobs", get(jobs::live))
         .route("/backups", get(backups::show))

@@ -44,7 +44,9 @@ fn document() -> Value {
         "token": { "type": "http", "scheme": "bearer" },
         "password": { "type": "http", "scheme": "basic" },
     });
-    untag_newtype_variants(&mut components["schemas"]["AdminCommand"]);
+    let mut commands = components["schemas"]["AdminCommand"].take();
+    untag_nested_enums(&mut commands, &document);
+    document["components"]["schemas"]["AdminCommand"] = commands;
     document
 }
 
@@ -62,14 +64,19 @@ fn add_shared_responses(method: &str, responses: &mut Value) {
         json!({ "description": "The request is malformed", "content": { "text/plain": {} } });
 }
 
-/// Replaces each variant that only wraps another schema by that schema, because utoipa ignores
+/// Replaces each variant that only wraps another enum by that enum, because utoipa ignores
 /// `#[serde(untagged)]` on a variant.
-fn untag_newtype_variants(schema: &mut Value) {
+fn untag_nested_enums(schema: &mut Value, document: &Value) {
+    let names_enum = |content: &&Value| {
+        let target = content["$ref"].as_str();
+        let named = target.and_then(|target| document.pointer(&target[1..]));
+        named.is_some_and(|named| named["oneOf"].is_array())
+    };
     for variant in schema["oneOf"].as_array_mut().into_iter().flatten() {
         let content = variant["properties"]
             .as_object()
             .and_then(|p| p.values().next());
-        if let Some(wrapped) = content.filter(|c| c["$ref"].is_string()) {
+        if let Some(wrapped) = content.filter(names_enum) {
             *variant = wrapped.clone();
         }
     }

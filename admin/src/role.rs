@@ -79,6 +79,7 @@ fn only_moves_rows(operation: &ReshardOperation, catalog: &Catalog) -> bool {
         ReshardOperation::Drain { .. } | ReshardOperation::Rules { .. } => {
             catalog.external_servers.is_empty()
         }
+        ReshardOperation::Leave { .. } => false,
         // A rules file also declares rules for future tables.
         ReshardOperation::Remove { .. } | ReshardOperation::RulesFile { .. } => false,
     }

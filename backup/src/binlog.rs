@@ -2,6 +2,5 @@
 //!
 //! Sources: MySQL's `libbinlogevents`, and "Replication Protocol" in MariaDB's documentation.
 
-pub(crate) mod event;
 pub(crate) mod replay;
 mod session;

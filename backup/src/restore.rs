@@ -123,6 +123,11 @@ impl ClusterRestore {
         })
     }
 
+    /// Returns true if the restore point needs MariaDB servers, and false if it needs MySQL.
+    pub fn is_mariadb(&self) -> Result<bool, BackupError> {
+        Ok(self.plan()?.manifest.mariadb)
+    }
+
     fn timeline(&self, damaged: Option<&str>) -> Timeline<'_> {
         let intact = |file: &StoredFile| {
             self.sizes.get(&file.path) == Some(&file.bytes) && Some(file.path.as_str()) != damaged

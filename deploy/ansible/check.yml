@@ -5,4 +5,5 @@
   become: true
   any_errors_fatal: true
   tasks:
-    - ansible.builtin.import_role: {name: shardwright, tasks_from: check}
+    - name: Run the checks
+      ansible.builtin.import_role: {name: shardwright, tasks_from: check}

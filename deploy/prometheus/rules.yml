@@ -41,7 +41,23 @@ groups:
           severity: warning
         annotations:
           summary: "Replica {{ $labels.name }} is {{ $value | humanizeDuration }} behind its primary"
-          description: "`shardctl instance list` shows whether its replication has stopped."
+          description: "See `shardctl instance list` for errors, and `shardctl instance status` for locks."
+      - alert: ShardwrightIdleTransaction
+        expr: shardwright_idle_transaction_seconds > 60
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction on {{ $labels.instance }} is idle for {{ $value | humanizeDuration }}"
+          description: "`shardctl session list` shows its last statement."
+      - alert: ShardwrightPurgeLagging
+        expr: max by (name) (shardwright_instance_history_list_length) > 1000000
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The history list of {{ $labels.name }} has {{ $value | humanize }} entries"
+          description: "Look for an old transaction with `shardctl instance status`."
       - alert: ShardwrightPrimaryChanged
         expr: max by (shard) (changes(shardwright_shard_term[10m])) > 0
         labels:
@@ -114,6 +130,22 @@ groups:
         annotations:
           summary: "Table definitions on the shards differ from the catalog"
           description: "Run `shardctl inspect` to list the tables."
+      - alert: ShardwrightStreamDown
+        expr: max(shardwright_stream_up) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The change stream has stopped, does not start, or cannot be read"
+          description: "Run `shardctl stream status`."
+      - alert: ShardwrightStreamLagging
+        expr: max(shardwright_stream_lag_seconds) > 30
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The change stream is more than 30 s behind the shards"
+          description: "Run `shardctl stream status` to see what it waits for."
       - alert: ShardwrightIdsUnordered
         expr: increase(shardwright_unordered_ids_total[5m]) > 0
         labels:

@@ -126,8 +126,8 @@ pub fn failover_obstacle(set: &ReplicaSet<'_>) -> Option<String> {
             "automatic failover is off; run shardctl shard failover {name}"
         )),
         Ok(_) if is_doubtful && since_last < set.policy.interval => Some(format!(
-            "the last failover was {} s ago (failover_interval_s); run shardctl shard failover {name}",
-            since_last.as_secs()
+            "the last failover was {} ago (failover_interval_s); run shardctl shard failover {name}",
+            stats::formatting::span(since_last.as_secs())
         )),
         Ok(_) => None,
     }

@@ -64,8 +64,9 @@ impl ShardReport {
                     kind: ProblemKind::ReplicaLagging,
                     instance: Some(*id),
                     text: format!(
-                        "the replica is {} s behind its primary, which delays a failover; check its load",
-                        lag.as_secs()
+                        "the replica is {} behind its primary, which delays a failover; see `shardctl \
+                         instance status`",
+                        stats::formatting::span(lag.as_secs())
                     ),
                 });
             }

@@ -5,8 +5,8 @@ use crate::epoch_tracker::EpochGuard;
 use crate::estimate_cache::EstimateCache;
 use crate::pipeline_eligibility::Eligibility;
 use crate::reader_accounts::Readers;
-use crate::resharded_tables::{ReshardState, ReshardedTables};
-use catalog::{Catalog, ShardId, Table, TableName};
+use crate::resharded_tables::{ReshardState, ReshardedTables, unnamed_tables};
+use catalog::{Catalog, Placement, ShardId, Table, TableName};
 use peers::call::TableBits;
 use router::analyze::routine::StoredWrites;
 use router::bind::args::collation_weights::TextKeyCache;
@@ -78,6 +78,8 @@ pub(crate) struct WriteSet {
     pub lacks_where: bool,
     /// The statement may delete rows, and so cascade to other tables.
     pub may_delete: bool,
+    /// Every affected row is inserted or deleted, unlike one that a REPLACE or an upsert leaves as it is.
+    pub counts_only_changes: bool,
     /// The statement may lock the rows that it only reads, whatever the isolation level.
     pub locks_reads: bool,
     /// The statement modifies no row, not even in a temporary table.
@@ -98,6 +100,7 @@ impl Default for WriteSet {
             is_relative: false,
             lacks_where: false,
             may_delete: true,
+            counts_only_changes: false,
             // Between statements, the proxy reads only metadata.
             locks_reads: false,
             changes_nothing: false,
@@ -141,6 +144,11 @@ impl WriteSet {
         };
         Self {
             changes_nothing: only_reads(planned),
+            counts_only_changes: matches!(
+                planned.statement,
+                Statement::Insert(_) | Statement::Delete
+            ) && !has_word(b"REPLACE")
+                && !has_word(b"UPDATE"),
             may_delete: !tables.is_empty() && (has_word(b"DELETE") || has_word(b"REPLACE")),
             locks_reads: planned.flags.locking
                 || planned.flags.stored_code
@@ -161,6 +169,20 @@ impl WriteSet {
                 || matches!(planned.statement, Statement::Update | Statement::Delete))
                 && has_no_condition(text, &lexed.tokens),
         }
+    }
+
+    /// Returns true if stored code that the catalog does not describe may modify further tables.
+    fn may_reach_others(&self, catalog: &Catalog) -> bool {
+        let mut tables = self
+            .tables
+            .iter()
+            .filter_map(|name| catalog.tables.get(name));
+        self.has_unknown_tables
+            || tables.any(|table| {
+                table.is_view()
+                    || matches!(table.placement, Placement::Single(_))
+                        && !table.definition.triggers.is_empty()
+            })
     }
 
     /// Narrows `bits` for a query or DML statement that runs no stored code.
@@ -273,6 +295,11 @@ impl CachedPlan {
         let indexes = changed.flat_map(|table| table.index_tables());
         let mentions = indexes.fold(mentions, |all, index| all.with(Some(&index)));
         let mentions = mentions.with_all(&planned.routines.objects);
+        let may_write = !changes.changes_nothing
+            && !matches!(planned.statement, Statement::Ddl(_) | Statement::Show(_));
+        let has_unnamed =
+            may_write && ctx.catalog.is_streaming() && changes.may_reach_others(ctx.catalog);
+        let mentions = mentions.with(has_unnamed.then(unnamed_tables).as_ref());
         let cursor = Cursor::new(text, &lexed.tokens, ctx.mode);
         let counted_as = status_counter_name(&planned.statement, cursor);
         Rc::new(Self {
@@ -282,7 +309,7 @@ impl CachedPlan {
             planned,
             text_keys,
             digest,
-            resharding: resharded.state_for(&mentions),
+            resharding: resharded.state_for(&mentions, may_write),
             mentions: Rc::new(mentions),
             reads,
             offset,

@@ -1,5 +1,6 @@
 //! Dispatches protocol commands. Each non-trivial command has its own file.
 
+mod binlog_dump;
 mod bulk_execute;
 mod change_user;
 mod command_loop;
@@ -63,13 +64,14 @@ impl Session {
                 query::run(self, b"SHOW PROCESSLIST").await?;
                 Ok(Outcome::quiet())
             }
+            ClientCommand::BinlogDump
+            | ClientCommand::BinlogDumpGtid
+            | ClientCommand::RegisterSlave => Box::pin(binlog_dump::run(self, command, body)).await,
             ClientCommand::CreateDb
             | ClientCommand::DropDb
             | ClientCommand::Refresh
             | ClientCommand::Shutdown
-            | ClientCommand::Debug
-            | ClientCommand::BinlogDump
-            | ClientCommand::RegisterSlave => {
+            | ClientCommand::Debug => {
                 let command = command.label();
                 Err(AdminError::ServerCommand { command }.into())
             }

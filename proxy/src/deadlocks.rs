@@ -221,17 +221,22 @@ async fn record(worker: Rc<Worker>, snapshot: WaitSnapshot, victim: StatementId)
         id: thread.id,
     }));
     let shared = &worker.shared;
-    let mut clients = sampling::describe_threads(&shared.peers, threads.clone()).await;
+    let mut clients = sampling::describe_threads(&shared.peers, threads.clone(), None).await;
     let handles = shared.shards();
     let involved = handles
         .iter()
         .filter(|(_, h)| threads.iter().any(|t| t.server == h.login.address()));
     let shards = BTreeSet::from_iter(involved.map(|(name, _)| name.clone()));
     let client = |thread: &ThreadAddress| {
-        clients.remove(thread).unwrap_or(LockClient {
+        let mut client = clients.remove(thread).unwrap_or(LockClient {
             thread: thread.id,
             ..Default::default()
-        })
+        });
+        let mut all = handles.iter();
+        let shard = all.find(|(_, handle)| handle.login.address() == thread.server);
+        let wait = shard.map(|(name, _)| format!("Waited for a lock on {name}"));
+        client.transaction.extend(wait);
+        client
     };
     shared.statistics.add_deadlock(Deadlock {
         at_ms: meta_client::clock::now_ms(),

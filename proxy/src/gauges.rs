@@ -17,12 +17,14 @@ type Number = Gauge<u64, AtomicU64>;
 pub struct ProxyGauges {
     sessions: Number,
     epoch: Number,
+    idle: Number,
     /// Connections by shard and state: leased, pipelined or idle.
     connections: Family<[(&'static str, String); 2], Number>,
     waiting: Family<[(&'static str, String); 1], Number>,
     prepared: Number,
     oldest_prepared: Gauge<f64, AtomicU64>,
     blocked: Number,
+    hot_key: Gauge<f64, AtomicU64>,
     recovered: Counter,
     durations: Durations,
     registry: Registry,
@@ -39,6 +41,8 @@ impl Default for ProxyGauges {
         let sessions = gauge("sessions", "Client sessions");
         let help = "Catalog epoch that all workers have reached";
         let epoch = gauge("workers_epoch", help);
+        let help = "Longest time that a session has been idle in its transaction";
+        let idle = gauge("idle_transaction_seconds", help);
         let help = "Prepared transaction branches on all shards, as of the last recovery scan";
         let prepared = gauge("prepared_branches", help);
         let help = "Branches whose rows were changed by another transaction and that need RESOLVE \
@@ -48,6 +52,9 @@ impl Default for ProxyGauges {
         let name = "prepared_branches_oldest_seconds";
         let help = "Age of the oldest prepared branch that is not blocked";
         registry.register(name, help, oldest_prepared.clone());
+        let hot_key = Gauge::<f64, AtomicU64>::default();
+        let help = "Largest share of a hot key in a table's reads or writes, over 5 minutes";
+        registry.register("hot_key_ratio", help, hot_key.clone());
         let recovered: Counter = Counter::default();
         let help = "Branches resolved by this proxy's recovery";
         registry.register("recovered_branches", help, recovered.clone());
@@ -63,11 +70,13 @@ impl Default for ProxyGauges {
             durations,
             sessions,
             epoch,
+            idle,
             connections,
             waiting,
             prepared,
             oldest_prepared,
             blocked,
+            hot_key,
             recovered,
             registry,
         }
@@ -79,6 +88,7 @@ impl ProxyGauges {
     pub fn encode(&self, proxy: &Shared, page: &mut String) {
         self.sessions.set(proxy.registry.count() as u64);
         self.epoch.set(proxy.min_worker_epoch());
+        self.idle.set(proxy.registry.idle_transaction_s());
         let (prepared, oldest_ms) = proxy.recovery.in_doubt();
         self.prepared.set(prepared);
         self.oldest_prepared.set(oldest_ms as f64 / 1_000.0);
@@ -89,6 +99,9 @@ impl ProxyGauges {
         let statistics = &proxy.statistics;
         self.durations
             .set(statistics.totals(), statistics.dropped());
+        let recent = stats::history::TimeRange::last_minutes(5, meta_client::clock::now_ms());
+        let percent = statistics.keys(recent).hottest_share();
+        self.hot_key.set(percent as f64 / 100.0);
         // Drop the series of removed shards.
         self.connections.clear();
         self.waiting.clear();

@@ -4,15 +4,18 @@ use crate::catalog_diff::changed_tables;
 use crate::process_state::Shared;
 use crate::worker_request::WorkerRequest;
 use catalog::global_index::is_index_table;
-use catalog::{Catalog, TableName};
+use catalog::{Catalog, Job, TableName};
 use meta_client::clock::now_ms;
+use stats::formatting::shorten;
 use stats::history::{Marker, MarkerKind};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 const MINUTE_MS: u64 = 60_000;
 /// Tables named in the marker of a schema change.
 const NAMES_MAX: usize = 3;
+const STATEMENT_CHARS_MAX: usize = 200;
 
 /// The changes between two catalogs that may explain a change in performance.
 fn changes(old: &Catalog, new: &Catalog) -> Vec<(MarkerKind, String)> {
@@ -31,7 +34,8 @@ fn changes(old: &Catalog, new: &Catalog) -> Vec<(MarkerKind, String)> {
             .is_some_and(|now| now.phase.is_cut_over() != was)
         {
             let what = if was { "Rollback" } else { "Cutover" };
-            let text = format!("{what} of job {}: {}", id.0, before.spec.text);
+            // The job's text may hold a key value.
+            let text = format!("{what} of job {}", id.0);
             changes.push((MarkerKind::Cutover, text));
         }
     }
@@ -44,30 +48,35 @@ fn changes(old: &Catalog, new: &Catalog) -> Vec<(MarkerKind, String)> {
         let changed = changed_tables(&old.tables, &new.tables)
             .into_iter()
             .filter(differs);
-        let names = Vec::from_iter(changed.take(NAMES_MAX).map(TableName::to_string));
-        changes.extend((!names.is_empty()).then(|| schema_change(&names.join(", "))));
+        changes.extend(schema_change(changed).map(|text| (MarkerKind::SchemaChange, text)));
     }
-    // The catalog does not hold secondary indexes, so only its job shows that one was created.
-    for job in old
-        .jobs
-        .values()
-        .filter(|job| !new.jobs.contains_key(&job.id))
-    {
-        let tables = job.objects.iter().filter(|name| !name.table.is_empty());
-        let names = Vec::from_iter(tables.take(NAMES_MAX).map(|name| name.to_string()));
-        changes.extend((!names.is_empty()).then(|| schema_change(&names.join(", "))));
+    for name in BTreeSet::from_iter(old.settings.keys().chain(new.settings.keys())) {
+        let [was, now] = [old, new].map(|c| c.settings.get(name).map_or("default", String::as_str));
+        let text = format!("Setting {name} changed from {was} to {now}");
+        changes.extend((was != now).then_some((MarkerKind::Setting, text)));
     }
     changes
 }
 
-fn schema_change(tables: &str) -> (MarkerKind, String) {
-    (
-        MarkerKind::SchemaChange,
-        format!("Schema change of {tables}"),
-    )
+fn schema_change<'a>(objects: impl Iterator<Item = &'a TableName>) -> Option<String> {
+    let tables = objects.filter(|name| !name.table.is_empty());
+    let names = Vec::from_iter(tables.take(NAMES_MAX).map(TableName::to_string)).join(", ");
+    (!names.is_empty()).then(|| format!("{}{names}", Marker::SCHEMA_CHANGE))
 }
 
 impl Shared {
+    /// Marks a completed DDL job. The catalog shows neither its outcome nor secondary indexes.
+    pub(crate) fn mark_schema_change(&self, job: &Job) {
+        if let Some(change) = schema_change(job.objects.iter()) {
+            let statement = sampling::Literals::Hidden.display(&job.statement_text());
+            self.statistics.add_marker(Marker {
+                at_ms: now_ms(),
+                kind: MarkerKind::SchemaChange,
+                text: format!("{change}: {}", shorten(&statement, STATEMENT_CHARS_MAX)),
+            });
+        }
+    }
+
     /// Collects what the workers have counted, so that a following query sees it.
     pub(crate) async fn collect_statistics(&self) {
         self.ask_workers(WorkerRequest::HandOverStatistics).await;

@@ -5,6 +5,7 @@
 //! their state, `command` implements one COM_ command per file, `statement` dispatches on the plan, and
 //! `exec` has one operator per file. `show` implements SHOW statements and `ddl` schema changes.
 
+mod activity_sampler;
 mod audited_dml;
 mod auth;
 mod auto_increment;

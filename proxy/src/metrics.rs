@@ -8,6 +8,10 @@ use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use stats::activity::{Activity, SessionWait};
+use std::sync::atomic::AtomicU64;
+
+type SecondsByLabel = Family<[(&'static str, String); 1], Counter<f64, AtomicU64>>;
 
 /// A counter with its display name and description.
 #[derive(Debug, Clone)]
@@ -54,6 +58,12 @@ pub struct Metrics {
     pub plan_cache_hits: Counter,
     /// Plan cache misses.
     pub plan_cache_misses: Counter,
+    /// Sampled plans with a large scan.
+    pub plans_with_scan: Counter,
+    /// Other sampled plans.
+    pub plans_without_scan: Counter,
+    /// Plans that a server refused to give.
+    pub plans_failed: Counter,
     /// Calls to the holders of sequences.
     pub id_borrows: Counter,
     /// Times that this proxy replaced the unreachable holder of a sequence.
@@ -62,6 +72,7 @@ pub struct Metrics {
     pub unordered_ids: Counter,
     /// Failed logins.
     pub logins_refused: Counter,
+    active: SecondsByLabel,
     registry: Registry,
     rows: Vec<Row>,
 }
@@ -179,10 +190,25 @@ impl Default for Metrics {
             "result",
             [("hit", "Plan cache hits"), ("miss", "Plan cache misses")],
         );
+        let [plans_with_scan, plans_without_scan, plans_failed] = b.each(
+            "plan_samples",
+            "Server plans sampled, by result",
+            "result",
+            [
+                ("scan", "Sampled plans with a large scan"),
+                ("no_scan", "Sampled plans without a large scan"),
+                ("failed", "Plans that a server refused to give"),
+            ],
+        );
         let borrows = "Calls to other proxies for AUTO_INCREMENT values";
         let takeovers = "Replacements of the unreachable holder of a sequence";
         let unordered = "AUTO_INCREMENT values that may be out of order because of an outage";
+        let active = SecondsByLabel::default();
+        let help = "Sampled time in which sessions ran a statement, by wait";
+        b.registry
+            .register("active_session_seconds", help, active.clone());
         Metrics {
+            active,
             commands,
             statements_local: local,
             statements_pipelined: pipelined,
@@ -200,6 +226,9 @@ impl Default for Metrics {
             deadlocks,
             plan_cache_hits,
             plan_cache_misses,
+            plans_with_scan,
+            plans_without_scan,
+            plans_failed,
             id_borrows: b.one("id_borrows", borrows),
             sequence_takeovers: b.one("sequence_takeovers", takeovers),
             unordered_ids: b.one("unordered_ids", unordered),
@@ -224,6 +253,15 @@ fn refusals_of(class: ErrorClass) -> &'static str {
 }
 
 impl Metrics {
+    pub(crate) fn add_activity(&self, activity: &Activity) {
+        for wait in SessionWait::ALL.map(SessionWait::name) {
+            let rows = activity.rows.iter().filter(|row| row.labels.wait == wait);
+            let seconds: f64 = rows.map(|row| row.active_us as f64 / 1e6).sum();
+            let labels = [("wait", wait.replace(' ', "_"))];
+            self.active.get_or_create(&labels).inc_by(seconds);
+        }
+    }
+
     /// Returns the counter of statements that failed with a proxy error of this class.
     pub fn refused(&self, class: ErrorClass) -> &Counter {
         let [mistake, denied, unsupported, unavailable, aborted, internal] =

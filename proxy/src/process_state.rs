@@ -26,6 +26,7 @@ use txn::commit_gate::CommitGate;
 use txn::cut::ProxyMembership;
 use txn::key_updates::KeyUpdates;
 use txn::recovery_service::RecoveryState;
+use txn::write_gate::WriteGate;
 use wire::auth::RsaKey;
 use wire::handshake::{CACHING_SHA2, NATIVE};
 
@@ -65,6 +66,8 @@ pub struct Shared {
     pub recovery: Arc<RecoveryState>,
     /// The gate at which distributed commits wait for consistent snapshots.
     pub(crate) commits: Arc<CommitGate>,
+    /// The gate at which all writes wait for the commit lock.
+    pub(crate) writes: Arc<WriteGate>,
     /// The proxies whose commits a consistent snapshot must block.
     pub(crate) membership: Arc<ProxyMembership>,
     /// Commits that move rows to other shards.

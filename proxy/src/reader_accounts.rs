@@ -63,7 +63,7 @@ fn exists(catalog: &Catalog, level: &GrantLevel) -> bool {
             .tables
             .get(name)
             .is_some_and(|table| !table.is_view()),
-        GrantLevel::Global | GrantLevel::Routine(_) => false,
+        _ => false,
     }
 }
 

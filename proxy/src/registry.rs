@@ -2,7 +2,9 @@
 
 mod ids;
 mod info;
+mod position;
 mod redaction;
+mod trail;
 
 pub(crate) use ids::number_of;
 pub(crate) use info::{Kill, SessionInfo};
@@ -111,18 +113,32 @@ impl Registry {
         self.sessions().by_id.get(&id).cloned()
     }
 
-    /// Returns the sessions whose command has run for at least `age_ms`.
+    /// Returns the sessions whose command has run for at least `age_ms`, except binlog dumps.
     pub(crate) fn running_for(&self, age_ms: u64) -> Vec<Arc<SessionInfo>> {
         let now_ms = self.now_ms();
         let sessions = self.sessions();
         let is_old =
             |s: &&Arc<SessionInfo>| s.idle_ms(now_ms).is_none() && s.since_ms() + age_ms <= now_ms;
-        sessions.by_id.values().filter(is_old).cloned().collect()
+        sessions
+            .by_id
+            .values()
+            .filter(is_old)
+            .filter(|s| !s.is_dumping())
+            .cloned()
+            .collect()
     }
 
     /// Returns the current number of sessions.
     pub fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
+    }
+
+    /// Returns the longest time that a session has been idle in its transaction.
+    pub(crate) fn idle_transaction_s(&self) -> u64 {
+        let now_ms = self.now_ms();
+        let sessions = self.sessions();
+        let open = sessions.by_id.values().filter(|s| s.in_transaction());
+        open.filter_map(|s| s.idle_ms(now_ms)).max().unwrap_or(0) / 1_000
     }
 
     /// Returns the session limit.
@@ -206,10 +222,13 @@ impl Registry {
     }
 
     /// Returns a snapshot of all sessions for display.
-    pub fn views(&self) -> Vec<SessionView> {
-        let all: Vec<_> = self.sessions().by_id.values().cloned().collect();
+    pub fn views(&self, catalog: &catalog::Catalog) -> Vec<SessionView> {
         let now = self.now_ms();
-        all.iter().map(|s| s.view(now)).collect()
+        self.all().iter().map(|s| s.view(now, catalog)).collect()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<SessionInfo>> {
+        self.sessions().by_id.values().cloned().collect()
     }
 }
 

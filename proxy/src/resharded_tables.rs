@@ -34,13 +34,15 @@ pub(crate) enum Buffering {
     Cutover,
     /// At most until this time. An ALTER TABLE is safe without it, but statements can then get errors.
     Alter(Instant),
+    /// Until this DDL job is in the change stream.
+    Hold(JobId),
 }
 
 impl ReshardedTable {
     pub(crate) fn is_buffering(&self) -> bool {
         match self.buffering {
             Buffering::Off => false,
-            Buffering::Cutover => true,
+            Buffering::Cutover | Buffering::Hold(_) => true,
             Buffering::Alter(until) => Instant::now() < until,
         }
     }
@@ -67,6 +69,29 @@ impl ReshardState {
         let any = buffering.or(self.tables.first());
         any.map_or(String::new(), |t| t.name.to_string())
     }
+}
+
+/// A name that stands for the unsharded tables that stored code may write. Only its server knows them.
+pub(crate) fn unnamed_tables() -> TableName {
+    TableName::new("", "tables of stored programs")
+}
+
+/// Returns the state of the writes that DDL jobs hold for the change stream. No claim lets them pass.
+fn held_writes(catalog: &Catalog) -> Vec<(Vec<TableName>, ReshardState)> {
+    let state_of = |job: &Job| {
+        let table = ReshardedTable {
+            name: job.objects.first()?.to_string().into(),
+            job: None,
+            buffering: Buffering::Hold(job.id),
+        };
+        let state = ReshardState {
+            tables: vec![table],
+            cutover_epoch: 0,
+        };
+        Some((job.streamed()?.held.clone(), state))
+    };
+    let jobs = catalog.jobs.values().filter(|_| catalog.is_streaming());
+    jobs.filter_map(state_of).collect()
 }
 
 /// Buffers named-lock statements while the shard that holds named locks is being removed. Otherwise two
@@ -152,6 +177,8 @@ impl ViewCache {
 pub(crate) struct ReshardedTables {
     pub epoch: u64,
     all: Vec<(Vec<TableName>, ReshardState)>,
+    /// Applies only to statements that may write.
+    held: Vec<(Vec<TableName>, ReshardState)>,
     /// Shared with the sets of later catalogs.
     views: Rc<RefCell<ViewCache>>,
     /// The tables of current and recent ALTER TABLE jobs, with the last time that the job was seen.
@@ -212,6 +239,7 @@ impl ReshardedTables {
         ReshardedTables {
             epoch,
             all,
+            held: held_writes(catalog),
             views: self.views.clone(),
             altered,
             expiries,
@@ -219,13 +247,18 @@ impl ReshardedTables {
     }
 
     /// Returns the combined resharding state of all tables that a statement may reference.
-    pub(crate) fn state_for(&self, mentions: &IdentifierSet) -> Option<ReshardState> {
+    pub(crate) fn state_for(
+        &self,
+        mentions: &IdentifierSet,
+        may_write: bool,
+    ) -> Option<ReshardState> {
         let is_referenced = |(names, _): &&(Vec<TableName>, ReshardState)| {
             names.iter().any(|n| mentions.may_reference(n))
         };
         let all = self
             .all
             .iter()
+            .chain(self.held.iter().filter(|_| may_write))
             .filter(is_referenced)
             .map(|(_, state)| state);
         all.cloned().reduce(|a, b| ReshardState {

@@ -4,7 +4,8 @@
 use crate::process_state::Shared;
 use crate::registry::SessionInfo;
 use crate::statistics::DeadlockVictim;
-use sampling::{Prober, ServerDeadlock};
+use peers::call::ThreadAddress;
+use sampling::{Prober, ServerDeadlock, describe_threads};
 use shard::budget::{self, OptionalWork};
 use shard::{PooledThread, ServerConn};
 use stats::history::Deadlock;
@@ -100,12 +101,9 @@ impl Shared {
             }
             let found = tokio::time::timeout(SAMPLE_TIMEOUT, self.server_deadlock(&victim)).await;
             // The proxy also uses the deadlock error for other transactions that can be retried.
-            if let Ok(Some((shard, mut found))) = found
+            if let Ok(Some((shard, found))) = found
                 && recorded.insert(shard.clone(), found.id.clone()) != Some(found.id)
             {
-                if let Some(first) = found.clients.first_mut() {
-                    *first = victim.client;
-                }
                 self.statistics.add_deadlock(Deadlock {
                     at_ms: victim.at_ms,
                     shards: vec![shard],
@@ -132,9 +130,26 @@ impl Shared {
             let status = connections.with(login, read).await;
             let found =
                 ServerDeadlock::parse(&status.unwrap_or_default(), self.statistics.literals());
-            if let Some(found) =
+            if let Some(mut found) =
                 found.filter(|d| d.clients.first().is_some_and(|c| c.thread == *thread))
             {
+                let address = |id| ThreadAddress {
+                    server: login.address(),
+                    id,
+                };
+                let threads = found.clients.iter().map(|c| address(c.thread)).collect();
+                let mut sessions = describe_threads(&self.peers, threads, Some(victim.at_ms)).await;
+                sessions.insert(address(*thread), victim.client.clone());
+                for client in &mut found.clients {
+                    if let Some(mut session) = sessions.remove(&address(client.thread)) {
+                        // A survivor has moved on from the statement that the server names.
+                        if client.thread != *thread {
+                            session.statement = std::mem::take(&mut client.statement);
+                        }
+                        session.transaction.append(&mut client.transaction);
+                        *client = session;
+                    }
+                }
                 return Some((name.clone(), found));
             }
         }
@@ -160,15 +175,24 @@ impl Sampler {
         if due.is_empty() {
             return;
         }
-        // New statements first, and of those the youngest, which end soonest. Many may be queued for a
-        // connection, and must not use up the allowance.
-        due.sort_by_key(|c| (c.threads.is_empty(), c.schedule.samples, c.age_ms));
+        // New statements first, and of those the oldest, which are likely to outlast a slow sample. Many may
+        // be queued for a connection, and must not use up the allowance.
+        due.retain(|c| !c.threads.is_empty() || c.session.hold().is_none_or(|h| !h.is_certain));
+        due.sort_by_key(|c| {
+            (
+                c.threads.is_empty(),
+                c.schedule.samples,
+                u64::MAX - c.age_ms,
+            )
+        });
         let with_threads = due.iter().filter(|c| !c.threads.is_empty()).count();
         let has_spare = self.allowance >= self.rate / 2.0 && self.tasks.len() < CONCURRENT_MAX / 2;
         due.truncate(with_threads + usize::from(has_spare));
         let room = CONCURRENT_MAX.saturating_sub(self.tasks.len());
         let is_quiet = self.shared.is_quiet();
-        let admitted = due.into_iter().filter(|c| is_quiet || self.admit(c));
+        let mut reserved = Vec::new();
+        let admit = |c: &Candidate| is_quiet || self.admit(c, &mut reserved);
+        let admitted = due.into_iter().filter(admit);
         let admitted = Vec::from_iter(admitted.take(room.min(self.allowance as usize)));
         for candidate in admitted {
             self.allowance -= 1.0;
@@ -176,14 +200,18 @@ impl Sampler {
         }
     }
 
-    /// Asks the budgets of the servers that a sample would query.
-    fn admit(&self, candidate: &Candidate) -> bool {
+    /// Asks the budgets of the servers that a sample would query. A refused one reserves its servers, or else
+    /// single-shard statements would keep a cross-shard one from ever finding all of them free.
+    fn admit(&self, candidate: &Candidate, reserved: &mut Vec<String>) -> bool {
         let mut servers = Vec::from_iter(candidate.threads.iter().map(|t| t.login.address()));
         let shards = self.shared.shards();
         if servers.is_empty() && shards.len() <= CHECKED_SHARDS_MAX {
             servers.extend(shards.values().map(|shard| shard.login.address()));
         }
-        budget::admit(OptionalWork::Sample, &servers)
+        let is_free = !servers.iter().any(|server| reserved.contains(server));
+        let is_admitted = is_free && budget::admit(OptionalWork::Sample, &servers);
+        reserved.extend(servers.into_iter().filter(|_| is_free && !is_admitted));
+        is_admitted
     }
 
     /// Lists the statements that are due, and forgets those that have ended.

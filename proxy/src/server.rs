@@ -150,6 +150,7 @@ impl Proxy {
             transactions: parts.transactions,
             recovery: Arc::default(),
             commits: Arc::default(),
+            writes: Arc::default(),
             membership: Arc::new(membership),
             key_updates: Arc::default(),
             ids: Sequences::new(parts.meta.clone(), peers.clone(), &metrics),

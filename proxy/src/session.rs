@@ -34,6 +34,8 @@ mod stored_writes;
 mod table_claims;
 pub(crate) mod transaction;
 mod undo_capture;
+mod write_admission;
+mod write_steps;
 
 use self::branches::Branches;
 use self::cancellation::{Cancellable, cancellable};
@@ -144,6 +146,8 @@ impl Session {
             online_ddl: Default::default(),
             statements: Statements::default(),
             release: false,
+            read_lock: None,
+            seeds_consumer: false,
             statement: Default::default(),
         };
         client.statement.calls.session.set(client.info.id);

@@ -9,17 +9,18 @@ mod explain;
 mod get_diagnostics;
 mod kill;
 pub(crate) mod parameter_conversion;
+mod plan_sample;
 mod resolve_transaction;
 mod set_statement;
 
 use crate::exec::dispatch::admission::run_admitted;
 use crate::exec::dispatch::statement;
-use crate::exec::transaction::{control, lock_tables};
+use crate::exec::transaction::{control, lock_tables, read_lock};
 use crate::exec::{Run, set};
 use crate::session::{ExecResult, Session};
 use crate::{ddl, show};
 use router::{Local, Plan};
-use sql::show::LocalShow;
+use sql::show::{EmptyListing, LocalShow};
 
 /// Checks privileges and traffic rules, then executes a planned statement.
 pub(crate) async fn run(session: &mut Session, run: Run<'_>) -> ExecResult {
@@ -72,6 +73,10 @@ async fn flush(session: &mut Session, run: Run<'_>) -> ExecResult {
 async fn local(session: &mut Session, local: &Local, run: Run<'_>) -> ExecResult {
     match local {
         Local::Comment => Ok(session.ok(run.more)),
+        Local::ReadLock => {
+            let wait = ddl::lock::ddl_lock::wait_timeout(session);
+            Box::pin(read_lock::lock(session, wait, run)).await
+        }
         Local::Flush => flush(session, run).await,
         Local::Transaction(t) => control::run(session, t, run).await,
         Local::Set(list) => set::run(session, list, run).await,
@@ -105,6 +110,12 @@ async fn local(session: &mut Session, local: &Local, run: Run<'_>) -> ExecResult
 
 async fn run_show(session: &mut Session, listing: &LocalShow, run: Run<'_>) -> ExecResult {
     match listing {
+        LocalShow::Empty(EmptyListing::Binlogs) => {
+            Box::pin(show::binary_logs::run(session, run)).await
+        }
+        LocalShow::Empty(EmptyListing::BinlogStatus) => {
+            Box::pin(show::binlog_status::run(session, run)).await
+        }
         LocalShow::Empty(listing) => Ok(show::empty_listing::run(session, *listing, run)),
         LocalShow::Instances => Ok(show::send_result(
             session,

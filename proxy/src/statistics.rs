@@ -4,6 +4,8 @@
 mod audit_log;
 mod collected;
 pub(crate) mod durations;
+mod plan_schedule;
+mod recent_keys;
 pub(crate) mod recorder;
 mod slow_log_file;
 mod traces;
@@ -12,20 +14,22 @@ pub use traces::Traces;
 
 use self::audit_log::AuditLog;
 use self::collected::{Batch, Collected};
+use self::plan_schedule::PlanSchedule;
 use self::slow_log_file::LogFile;
 use crate::registry::{Registry, SessionInfo};
 use crate::start_error::StartError;
 use history::History;
 use meta_client::clock;
 use peers::call::DigestsRequest;
+use prometheus_client::metrics::counter::Counter;
 use sampling::Literals;
 use stats::audit::{AuditEntry, AuditEvent, DmlDetail};
 use stats::config::{AuditConfig, HistoryConfig, SlowLogConfig};
 use stats::evidence::LockClient;
 use stats::history::{Deadlock, Interval, Marker};
 use stats::{
-    DIGEST_BYTES, DigestId, DigestReport, LoadHistory, LoadSecond, LoadTotals, PartitionKey,
-    PartitionLoad, SlowRing, SlowStatement, UtcTimestamp, WorkerTotals,
+    DIGEST_BYTES, Digest, DigestId, DigestReport, DigestView, LoadHistory, LoadSecond, LoadTotals,
+    PartitionKey, PartitionLoad, SampledPlan, SlowRing, SlowStatement, UtcTimestamp, WorkerTotals,
 };
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -66,6 +70,8 @@ pub struct Statistics {
     pub(crate) history: History,
     /// The latest victim whose deadlock has not been read from its server.
     victim: (Mutex<Option<DeadlockVictim>>, Notify),
+    keys: Mutex<recent_keys::RecentKeys>,
+    plans: Mutex<PlanSchedule>,
     ring: Mutex<SlowRing>,
     file: Option<LogFile>,
     pub(crate) traces: Option<Traces>,
@@ -152,6 +158,8 @@ impl Statistics {
             )),
             history: History::start(history, now_ms / 1_000),
             victim: Default::default(),
+            keys: Mutex::default(),
+            plans: Mutex::default(),
             ring: Mutex::new(SlowRing::new(SLOW_ENTRIES_MAX)),
             file,
             traces,
@@ -185,7 +193,7 @@ impl Statistics {
     }
 
     /// Adds an event to the last batch if that is of the same minute, so that events cannot fill the queue.
-    fn add_event(&self, at_ms: u64, event: Interval) {
+    pub(crate) fn add_event(&self, at_ms: u64, event: Interval) {
         let mut batches = lock(&self.batches);
         match batches
             .last_mut()
@@ -197,6 +205,20 @@ impl Statistics {
                 self.add_batch(at_ms / 1_000, event);
             }
         }
+    }
+
+    pub(crate) fn plans(&self) -> MutexGuard<'_, PlanSchedule> {
+        lock(&self.plans)
+    }
+
+    /// Adds a plan to the minute of the sampled statement.
+    pub(crate) fn add_plan(&self, digest: &Digest, plan: SampledPlan) {
+        let at_s = plan.last_ms / 1_000;
+        let mut view = DigestView::new(digest, Default::default(), Default::default());
+        view.details.plans.push(plan);
+        let mut interval = Interval::default();
+        interval.digests.add(view);
+        self.add_batch(at_s, interval);
     }
 
     pub(crate) fn add_marker(&self, marker: Marker) {
@@ -245,6 +267,11 @@ impl Statistics {
     /// Returns the collected load by partition since startup.
     pub(crate) fn partitions(&self) -> Vec<(PartitionKey, PartitionLoad)> {
         lock(&self.collected).partitions.all()
+    }
+
+    /// Returns the top sharding keys that the workers have handed over.
+    pub(crate) fn keys(&self, range: stats::history::TimeRange) -> stats::top_keys::TableKeys {
+        lock(&self.keys).sum(range)
     }
 
     /// Returns the statement totals since startup.
@@ -337,7 +364,7 @@ impl Statistics {
     }
 
     /// Samples the load once a second, for the lifetime of the runtime.
-    pub async fn sample_load(self: Arc<Self>, registry: Arc<Registry>) {
+    pub async fn sample_load(self: Arc<Self>, registry: Arc<Registry>, failed_logins: Counter) {
         loop {
             // Sample on second boundaries, so that the samples of several proxies line up.
             let now_ms = clock::now_ms();
@@ -348,7 +375,9 @@ impl Statistics {
                 clock::now_ms().saturating_sub(registry.now_ms()),
                 Ordering::Relaxed,
             );
-            let totals = self.totals();
+            let mut totals = self.totals();
+            totals.connections = registry.accepted.load(Ordering::Relaxed);
+            totals.failed_logins = failed_logins.get();
             let sessions = registry.count() as u64;
             lock(&self.seconds).note(at_s, totals, sessions);
             supervisor::succeeded();

@@ -1,7 +1,7 @@
 //! Login users and password verification.
 //!
 //! Only verifiers are stored, never passwords: `*HEX` (SHA1 of SHA1, for mysql_native_password) and
-//! `$5$rounds=...$salt$hash` (SHA-256 crypt, for caching_sha2_password). The fast path of the latter needs
+//! `$A$...` or `$5$...` (SHA-256 crypt, for caching_sha2_password). The fast path of the latter needs
 //! SHA256(SHA256(password)), which is cached in memory after the first full authentication.
 
 use crate::config::UserConfig;
@@ -9,14 +9,13 @@ use crate::login_throttle::LoginThrottle;
 use catalog::user::LoginPolicy;
 use catalog::{Catalog, UserName, Verifiers};
 use hex::FromHex;
-use sha_crypt::{PasswordVerifier, ShaCrypt};
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use wire::auth::{native_check, sha2_check, sha2_verifier};
 use wire::handshake::{CACHING_SHA2, NATIVE};
-use wire::password::PASSWORD_BYTES_MAX;
+use wire::password::matches_crypt;
 
 /// A user who can log in, with the password verifiers.
 #[derive(Debug, Default)]
@@ -32,12 +31,44 @@ pub struct LoginUser {
     failed_logins: AtomicU32,
     /// Set for a user from the configuration file who has a password.
     pub(crate) throttle: Option<LoginThrottle>,
-    native: Option<[u8; 20]>,
-    crypt: Option<String>,
-    fast: Mutex<Option<[u8; 32]>>,
+    /// The current password, and the old one during a rotation.
+    passwords: Vec<LoginPassword>,
     no_password: bool,
     /// The catalog verifiers that this value was built from; `None` for a user from the configuration file.
-    catalog_verifiers: Option<Verifiers>,
+    catalog_verifiers: Option<Vec<Verifiers>>,
+}
+
+/// The verifiers of one password.
+#[derive(Debug, Default)]
+struct LoginPassword {
+    native: Option<[u8; 20]>,
+    crypt: Option<String>,
+    fast: OnceLock<[u8; 32]>,
+}
+
+impl LoginPassword {
+    fn parse(user: &str, verifiers: &[String]) -> Result<Self, BadVerifier> {
+        let bad = || BadVerifier(user.to_string());
+        let mut password = Self::default();
+        for verifier in verifiers {
+            if let Some(hex) = verifier.strip_prefix('*') {
+                password.native = Some(<[u8; 20]>::from_hex(hex).map_err(|_| bad())?);
+            } else if verifier.starts_with("$A$") || verifier.starts_with("$5$") {
+                password.crypt = Some(verifier.clone());
+            } else {
+                return Err(bad());
+            }
+        }
+        Ok(password)
+    }
+}
+
+fn valid_passwords(user: &catalog::User) -> Vec<Verifiers> {
+    [&user.password]
+        .into_iter()
+        .chain(&user.old_password)
+        .cloned()
+        .collect()
 }
 
 /// An invalid password verifier.
@@ -60,16 +91,21 @@ impl LoginUser {
     /// Builds a login user from a catalog user.
     fn from_catalog(key: &str, user: &catalog::User) -> Result<LoginUser, BadVerifier> {
         let UserName { name, host } = user.name(key);
-        let password = user.password.0.clone();
+        let verifiers = valid_passwords(user);
+        let passwords = verifiers
+            .iter()
+            .map(|password| LoginPassword::parse(&name, &password.0));
+        let passwords = passwords.collect::<Result<_, _>>()?;
         Ok(LoginUser {
+            name,
             key: key.to_string(),
             host: Some(host),
             policy: user.policy.clone(),
+            passwords,
             // A catalog user without a password cannot log in.
             no_password: false,
-            throttle: None,
-            catalog_verifiers: Some(user.password.clone()),
-            ..LoginUser::new(&UserConfig { name, password })?
+            catalog_verifiers: Some(verifiers),
+            ..Default::default()
         })
     }
 
@@ -114,31 +150,28 @@ impl LoginUser {
         };
         user.no_password = config.password.is_empty();
         user.throttle = (!user.no_password).then(LoginThrottle::default);
-        for v in &config.password {
-            if let Some(hex) = v.strip_prefix('*') {
-                let bytes = <[u8; 20]>::from_hex(hex).ok();
-                user.native = Some(bytes.ok_or_else(|| BadVerifier(config.name.clone()))?);
-            } else if v.starts_with("$5$") {
-                user.crypt = Some(v.clone());
-            } else {
-                return Err(BadVerifier(config.name.clone()));
-            }
-        }
+        user.passwords = vec![LoginPassword::parse(&config.name, &config.password)?];
         Ok(user)
     }
 
     /// Returns the authentication plugin for this user, preferring `requested`. An unknown user (the default
     /// value) accepts either plugin, so that the response does not reveal which users exist.
     pub fn plugin(&self, requested: &str) -> &'static str {
-        let any = self.no_password || (self.native.is_none() && self.crypt.is_none());
-        let native = self.native.is_some() || any;
-        let sha2 = self.crypt.is_some() || any;
-        match requested {
-            NATIVE if native => NATIVE,
-            CACHING_SHA2 if sha2 => CACHING_SHA2,
-            _ if sha2 => CACHING_SHA2,
-            _ => NATIVE,
-        }
+        // The plugin must be able to verify whichever password the client has.
+        let has_native = self
+            .passwords
+            .iter()
+            .all(|password| password.native.is_some());
+        let has_sha2 = self
+            .passwords
+            .iter()
+            .all(|password| password.crypt.is_some());
+        let uses_native = if has_native == has_sha2 {
+            requested == NATIVE
+        } else {
+            has_native
+        };
+        if uses_native { NATIVE } else { CACHING_SHA2 }
     }
 
     /// Returns true if the user has no password.
@@ -148,10 +181,9 @@ impl LoginUser {
 
     /// Returns true if a correct caching_sha2_password scramble is accepted without full authentication.
     pub(crate) fn has_fast_path(&self) -> bool {
-        self.fast
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_some()
+        self.passwords
+            .iter()
+            .any(|password| password.fast.get().is_some())
     }
 
     /// Checks a scramble.
@@ -170,34 +202,32 @@ impl LoginUser {
             return Verdict::Rejected;
         }
         if plugin == NATIVE {
-            return verdict(
-                self.native
-                    .is_some_and(|v| native_check(&v, nonce, scramble)),
-            );
+            let mut verifiers = self.passwords.iter().filter_map(|password| password.native);
+            return verdict(verifiers.any(|verifier| native_check(&verifier, nonce, scramble)));
         }
-        let fast = *self.fast.lock().unwrap_or_else(PoisonError::into_inner);
-        match fast {
-            Some(v) if sha2_check(&v, nonce, scramble) => Verdict::Accepted,
-            // Only full authentication can detect a changed password.
-            _ => Verdict::NeedsPassword,
+        let mut cached = self
+            .passwords
+            .iter()
+            .filter_map(|password| password.fast.get());
+        if cached.any(|verifier| sha2_check(verifier, nonce, scramble)) {
+            Verdict::Accepted
+        } else {
+            Verdict::NeedsPassword
         }
     }
 
     /// Checks the plaintext password. This takes milliseconds of CPU time, so call it on a blocking thread.
     pub(crate) fn check_password(&self, password: &[u8]) -> bool {
-        if password.len() > PASSWORD_BYTES_MAX {
-            return false;
-        }
-        let Some(crypt) = &self.crypt else {
+        let is_match = |known: &&LoginPassword| {
+            known
+                .crypt
+                .as_ref()
+                .is_some_and(|hash| matches_crypt(hash, password))
+        };
+        let Some(known) = self.passwords.iter().find(is_match) else {
             return false;
         };
-        if ShaCrypt::default()
-            .verify_password(password, crypt.as_str())
-            .is_err()
-        {
-            return false;
-        }
-        *self.fast.lock().unwrap_or_else(PoisonError::into_inner) = Some(sha2_verifier(password));
+        known.fast.get_or_init(|| sha2_verifier(password));
         true
     }
 }
@@ -266,7 +296,7 @@ impl Users {
         match seen.get(name) {
             // The cached fast-path verifier stays valid until the password changes.
             Some(known)
-                if known.catalog_verifiers.as_ref() == Some(&user.password)
+                if known.catalog_verifiers == Some(valid_passwords(user))
                     && known.policy == user.policy
                     && known.account() == user.name(name) =>
             {
@@ -314,17 +344,5 @@ mod tests {
             })
             .is_err()
         );
-    }
-
-    #[test]
-    fn overlong_password_is_rejected_without_being_compared() {
-        use sha_crypt::{Algorithm, PasswordHasher};
-        let password = [b'x'; PASSWORD_BYTES_MAX + 1];
-        let crypt = ShaCrypt::from(Algorithm::Sha256Crypt).hash_password(&password);
-        let config = UserConfig {
-            name: "a".into(),
-            password: vec![crypt.unwrap().to_string()],
-        };
-        assert!(!LoginUser::new(&config).unwrap().check_password(&password));
     }
 }

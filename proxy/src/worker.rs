@@ -253,6 +253,11 @@ impl Worker {
         self.catalog.borrow().clone()
     }
 
+    /// Returns true if writes need the markers of the change stream.
+    pub(crate) fn is_streaming(&self) -> bool {
+        self.catalog.borrow().is_streaming()
+    }
+
     /// Returns the resharded tables of the current catalog.
     pub(crate) fn resharding(&self) -> Rc<ReshardedTables> {
         self.resharding.borrow().clone()

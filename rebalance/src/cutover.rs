@@ -10,5 +10,6 @@ pub(crate) mod fenced_rename;
 pub(crate) mod operations;
 pub(crate) mod overrun;
 pub(crate) mod revert;
+pub(crate) mod stream_barrier;
 pub(crate) mod table_stages;
 pub(crate) mod undo_capture;

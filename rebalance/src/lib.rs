@@ -26,12 +26,13 @@ pub mod preflight;
 mod progress;
 pub(crate) mod server;
 pub mod state_machine;
+pub mod stored_objects;
 mod verify;
 
+pub use cutover::stream_barrier::streamed_creation;
 pub use job::execution::STAGE_NO_ROLLBACK;
 pub use model::table_names::MOVE_DATABASE;
 pub use server::fencing::fence_deregistered_proxies;
-pub use server::privileges::matches_grant_pattern;
 
 use catalog::TableName;
 use catalog::reshard::JobFailure;

@@ -2,6 +2,7 @@
 
 pub mod affected_shards;
 pub(crate) mod cascade;
+pub(crate) mod cascade_chain;
 pub(crate) mod copy_plan;
 pub(crate) mod fingerprint;
 pub(crate) mod foreign_key_rules;

@@ -2,6 +2,7 @@
 
 pub mod cutover_dry_run;
 pub mod direct_sessions;
+pub mod external_server;
 pub mod job_checks;
 pub(crate) mod local_objects;
 pub mod method_choice;

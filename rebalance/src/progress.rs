@@ -24,6 +24,10 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 /// The stage of a job that is ready for cutover.
 pub(crate) const STAGE_READY: &str = "ready for cutover";
 
+const VERIFIES_AGAIN: &str = "all rows are verified again, because catch-up may have missed a cascade: if \
+    this repeats, pause updates of referenced and unique keys, and look for rows that are duplicates in the \
+    new layout";
+
 /// Collects and publishes the progress of one job.
 pub(crate) struct ProgressReporter {
     meta: Arc<dyn MetaService>,
@@ -105,6 +109,7 @@ impl ProgressReporter {
         let mut now = self.now.borrow_mut();
         self.blocked_since.set(None);
         now.pause_ms = Some(waited.as_millis() as u64);
+        now.missing_grants.clear();
         now.last_error.clear();
     }
 
@@ -112,6 +117,20 @@ impl ProgressReporter {
         let mut now = self.now.borrow_mut();
         now.aborted_cutovers += 1;
         now.last_error = why.to_string();
+    }
+
+    /// Shows why a job with chained cascades repeats its verification, until one has held.
+    pub(crate) fn record_chain_verification(&self, is_repeated: bool) {
+        let mut now = self.now.borrow_mut();
+        if is_repeated {
+            now.last_error = VERIFIES_AGAIN.to_string();
+        } else if now.last_error == VERIFIES_AGAIN {
+            now.last_error.clear();
+        }
+    }
+
+    pub(crate) fn record_missing_grants(&self, statements: Vec<String>) {
+        self.now.borrow_mut().missing_grants = statements;
     }
 
     /// Counts connections that were killed for the cutover.

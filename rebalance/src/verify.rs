@@ -1,6 +1,7 @@
 //! Verifies the shadow tables before cutover: by checksums over primary key chunks, and row by row where they
 //! differ. Rows that change constantly are rechecked while statements are buffered. Rows copied later are
-//! verified by their copy stream. After a change of primary, rows that differ are also copied again.
+//! verified by their copy stream. After a change of primary, and in jobs with chained cascades, rows that
+//! differ are also copied again.
 
 use crate::ReshardError;
 use crate::backfill::collisions;
@@ -182,12 +183,14 @@ impl VerifyPass {
             .as_ref()
             .is_some_and(|c| c.is_key_recollated);
         let has_more_sides = is_listed && self.side + 1 < table.sources.len() + table.targets.len();
+        let is_in_chain =
+            verifier.shared.has_chains && table.foreign_keys.iter().any(|key| key.changes_rows());
         let (high, more) = if is_listed {
             verifier.compare_listed(self.table, self.side, low).await?
         } else {
             verifier.compare_chunk(self.table, low).await?
         };
-        if verifier.shared.needs_repair.get() {
+        if is_in_chain || verifier.shared.needs_repair.get() {
             CopyStream::repair(&verifier.shared, streams, &more).await?;
         }
         self.mismatches.extend(more);

@@ -8,6 +8,7 @@ pub mod filter;
 pub mod gather;
 pub mod insert;
 pub mod insert_select;
+pub mod key_sample;
 pub mod key_set;
 pub mod limit;
 pub mod lookup;

@@ -9,10 +9,10 @@ mod definer;
 mod fencing;
 mod half_open;
 mod name;
+mod object_grants;
 mod privileges;
 mod registry;
 mod role_admin;
-mod routine_grants;
 mod system_tables;
 mod user_variables_view;
 
@@ -20,9 +20,9 @@ pub use definer::Definer;
 pub use fencing::kill_other_sessions;
 pub use half_open::{HalfOpenSearch, ServerThread};
 pub use name::{AccountId, AccountName};
+pub use object_grants::ObjectGrants;
 pub use privileges::{InternalRole, TEMPORARY_ROLE, server_grants};
 pub use registry::{AccountRegistry, AccountsOnShard, Credentials};
-pub use routine_grants::RoutineGrants;
 pub use system_tables::{bypass_lock_name, lock_name, prepare_system};
 
 use crate::commands::engine::{EngineCommand, NO_ARGUMENTS};
@@ -31,9 +31,9 @@ use crate::error::ShardError;
 use crate::login::Login;
 use catalog::{Capability, GrantLevel, Grants, PrivilegeSet};
 use errors::number::{
-    ER_ACCESS_DENIED_ERROR, ER_CANT_CREATE_USER_WITH_GRANT, ER_COLUMNACCESS_DENIED_ERROR,
-    ER_DBACCESS_DENIED_ERROR, ER_PASSWORD_NO_MATCH, ER_PROCACCESS_DENIED_ERROR,
-    ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR,
+    ER_ACCESS_DENIED_ERROR, ER_BINLOG_CREATE_ROUTINE_NEED_SUPER, ER_CANT_CREATE_USER_WITH_GRANT,
+    ER_COLUMNACCESS_DENIED_ERROR, ER_DBACCESS_DENIED_ERROR, ER_PASSWORD_NO_MATCH,
+    ER_PROCACCESS_DENIED_ERROR, ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR,
 };
 use name::PREFIX;
 use std::collections::BTreeMap;
@@ -133,6 +133,11 @@ impl ManagementConn {
         }
         if name.id.is_definitions() {
             self.grant_set_definer(&account).await?;
+        }
+        if !self.mariadb && name.id.is_ddl() && name.everywhere == PrivilegeSet::OF_DATABASES {
+            // A superuser may alter and drop the objects that the server's root has defined.
+            self.grant_if_supported("SYSTEM_USER ON *.*", &account)
+                .await?;
         }
         if name.needs_temporary_role() {
             self.grant_temporary_role(name).await?;
@@ -311,6 +316,23 @@ pub fn mask_account(err: &mut ErrPacket) -> bool {
     err.message
         .replace_range(start..=start + end, ACCOUNT_PLACEHOLDER);
     true
+}
+
+/// Adds the remedy to an error that asks for a privilege which no GRANT through a proxy can give.
+pub(crate) fn explain_missing_privilege(err: &mut ErrPacket) {
+    let remedy = match err.code {
+        ER_BINLOG_CREATE_ROUTINE_NEED_SUPER => {
+            "; this refers to the shard's management account: set log_bin_trust_function_creators = ON on \
+             every instance"
+        }
+        ER_SPECIFIC_ACCESS_DENIED_ERROR if err.message.contains("SYSTEM_USER") => {
+            "; the object belongs to a system account of the server, such as root: the user needs ALL \
+             PRIVILEGES on *.*, and the management account SYSTEM_USER (restart the proxies after \
+             granting it)"
+        }
+        _ => return,
+    };
+    err.message.push_str(remedy);
 }
 
 /// Returns true for a server's access-denied errors.

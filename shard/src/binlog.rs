@@ -114,15 +114,11 @@ impl ServerConn {
         Ok(Some(BinlogPosition::new(file, offset)))
     }
 
-    /// Returns the current end of the binlog, or `None` if binary logging is off. An external server's GTIDs
-    /// are not used: its replication topology is unknown.
+    /// Returns the current end of the binlog, or `None` if binary logging is off.
     pub async fn binlog_end(&mut self) -> Result<Option<ResumePoint>, ShardError> {
         let mariadb = self.version.contains("MariaDB");
-        let mut gtids = None;
-        if !self.is_external {
-            let logged = self.logged_gtids().await?.parse::<GtidSet>().ok();
-            gtids = logged.filter(|g| !g.is_empty() && (mariadb || g.uuid_ranges().is_some()));
-        }
+        let logged = self.logged_gtids().await?.parse::<GtidSet>().ok();
+        let gtids = logged.filter(|g| !g.is_empty() && (mariadb || g.uuid_ranges().is_some()));
         let Some(position) = self.binlog_position().await? else {
             return Ok(None);
         };

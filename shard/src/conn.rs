@@ -88,6 +88,10 @@ pub struct ServerConn {
     pub(crate) begun: TransactionKind,
     /// True while the undo log records changes as relative updates (deltas).
     pub(crate) relative_updates: bool,
+    /// The write step of the changes since the last marker, while the change stream is on.
+    pub(crate) write_step: Option<u32>,
+    /// True if the transaction is known to have a change that the binlog will show.
+    pub has_logged_change: bool,
     /// True if clients have separate shard accounts, which reach the system tables only through a role.
     pub(crate) has_roles: bool,
     /// True if the account creates the proxy's temporary tables through a role.
@@ -261,6 +265,8 @@ impl ServerConn {
             clock_is_set: false,
             begun: TransactionKind::default(),
             relative_updates: false,
+            write_step: None,
+            has_logged_change: false,
             has_roles: false,
             needs_temporary_role: false,
             role: None,
@@ -328,6 +334,12 @@ impl ServerConn {
     pub fn queue_raw(&mut self, packets: &[u8]) {
         self.out.extend_from_slice(packets);
         self.dirty = true;
+    }
+
+    /// Closes an idle connection. If it is just dropped, the server logs an aborted connection.
+    pub async fn quit(mut self) {
+        self.queue_raw(&[1, 0, 0, 0, wire::command::ClientCommand::Quit as u8]);
+        let _ = self.flush().await;
     }
 
     /// Writes the queued bytes.

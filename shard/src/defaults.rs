@@ -239,16 +239,20 @@ impl ServerDefaults {
         ))
     }
 
-    /// Describes the first setting that would make statements behave differently than on shard `name`.
+    /// Describes the settings that would make statements behave differently than on shard `name`.
     pub(crate) fn difference(&self, other: &Self, name: &str) -> Option<String> {
         let zone = (self.zone != other.zone).then_some("time_zone");
-        let variable =
-            zone.or_else(|| MUST_MATCH.into_iter().find(|v| self.get(v) != other.get(v)))?;
-        Some(format!(
-            "its {variable} ('{}') differs from that of shard {name} ('{}'); use the same value on all \
-             shards",
-            self.get(variable),
-            other.get(variable)
-        ))
+        let others = MUST_MATCH
+            .into_iter()
+            .filter(|v| self.get(v) != other.get(v));
+        let describe = |variable: &str| {
+            format!(
+                "its {variable} ('{}') differs from that of shard {name} ('{}')",
+                self.get(variable),
+                other.get(variable)
+            )
+        };
+        let all = Vec::from_iter(zone.into_iter().chain(others).map(describe)).join(", and ");
+        (!all.is_empty()).then(|| format!("{all}; use the same value on all shards"))
     }
 }

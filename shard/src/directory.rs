@@ -100,7 +100,7 @@ impl ShardDirectory {
             .clone()
     }
 
-    /// Returns a snapshot of the external servers: servers of the other kind, used only by the management
+    /// Returns a snapshot of the external servers, which are used only by the management
     /// account.
     pub fn external_servers(&self) -> ShardMap {
         let external_servers = self.external_servers.read();

@@ -1,5 +1,6 @@
 //! Sets of global transaction ids, in MariaDB's and MySQL's notation. No I/O.
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
@@ -239,6 +240,19 @@ fn subtract(ranges: &[(u64, u64)], holes: &[(u64, u64)]) -> Ranges {
         left.extend(next.filter(|n| *n <= last).map(|n| (n, last)));
     }
     left
+}
+
+impl Serialize for GtidSet {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for GtidSet {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map_err(serde::de::Error::custom)
+    }
 }
 
 impl FromStr for GtidSet {

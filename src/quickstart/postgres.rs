@@ -2,6 +2,7 @@
 //! superuser.
 
 use super::scale_out::{REQUEST_TIMEOUT, wait_for};
+use super::server_program;
 use super::servers::{self, free_port, is_free, pid_of, port_in, subdirectories};
 use crate::cli::QuickstartArgs;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
@@ -92,10 +93,10 @@ fn command(program: &str) -> Result<Command> {
             "{program} is not installed; `make quickstart` installs it, or: apt-get install postgresql"
         );
     };
-    if !servers::is_root() {
+    if !server_program::is_root() {
         return Ok(Command::new(found));
     }
-    let mut command = servers::command("setpriv");
+    let mut command = server_program::command("setpriv");
     command
         .args([format!("--reuid={NOBODY}"), format!("--regid={NOBODY}")])
         .arg("--clear-groups");
@@ -135,7 +136,7 @@ fn install(dir: &Path, server: &Path) -> Result<()> {
         std::fs::remove_dir_all(&staged)?;
     }
     std::fs::create_dir_all(&staged).with_context(|| staged.display().to_string())?;
-    if servers::is_root() {
+    if server_program::is_root() {
         std::os::unix::fs::chown(&staged, Some(NOBODY), Some(NOBODY))?;
     }
     let mut initdb = command("initdb")?;

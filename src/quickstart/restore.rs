@@ -1,6 +1,7 @@
 //! `quickstart --restore`: starts new servers and restores a backup onto them.
 
 use super::postgres;
+use super::server_program::ServerFlavor;
 use super::servers::{self, NAME_FILE};
 use crate::cli::{QuickstartArgs, print_line};
 use anyhow::{Result, bail};
@@ -14,7 +15,12 @@ use std::time::Duration;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Result<()> {
+pub(super) async fn run(
+    args: &QuickstartArgs,
+    dir: &Path,
+    location: &str,
+    flavor: ServerFlavor,
+) -> Result<()> {
     if dir.join("meta").exists() {
         bail!(
             "{} already has a cluster: pass another --dir, or --fresh to replace it",
@@ -32,6 +38,17 @@ pub(super) async fn run(args: &QuickstartArgs, dir: &Path, location: &str) -> Re
     {
         bail!(
             "the backup is physical: restore it with shardctl backup extract and shardctl restore"
+        );
+    }
+    let needed = if restore.is_mariadb()? {
+        ServerFlavor::MariaDb
+    } else {
+        ServerFlavor::MySql
+    };
+    if flavor != needed {
+        bail!(
+            "the backup is from {0} shards: name a {0} server with --server PATH",
+            needed.name()
         );
     }
     let (adapted, native): (Vec<_>, Vec<_>) =

@@ -1,13 +1,14 @@
-//! The quickstart's MariaDB servers. Each has its own data directory, listens on loopback only, and stops
-//! with the quickstart.
+//! The quickstart's MariaDB or MySQL servers. Each has its own data directory, listens on loopback only, and
+//! stops with the quickstart.
 
-use super::time_zones;
+use super::server_program::{ServerFlavor, ServerProgram};
+use super::server_setup::{SUPERVISOR_FILE, ServerSetup};
 use crate::cli::QUICKSTART_SERVER_PORTS_FROM;
 use anyhow::{Result, anyhow, bail};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 use supervisor::Backoff;
 
@@ -21,8 +22,6 @@ const PORTS: usize = 1000;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of attempts to start a server, if its port gets taken.
 const PORT_TRIES: u32 = 5;
-/// Also passed at installation, because a server rewrites a redo log of a different size.
-const REDO_LOG: &str = "--innodb-log-file-size=64M";
 /// Timeout for a server to shut down.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -84,6 +83,12 @@ pub(super) fn signal(pid: i32, signal: i32) {
     }
 }
 
+#[allow(unsafe_code)]
+fn terminate_group(leader: i32) {
+    // SAFETY: sending a signal involves no memory.
+    unsafe { libc::killpg(leader, libc::SIGTERM) };
+}
+
 fn shard_dirs(dir: &Path) -> Vec<PathBuf> {
     subdirectories(&dir.join("shards"))
 }
@@ -105,7 +110,16 @@ pub(super) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
 }
 
 pub(super) fn pid_of(shard: &Path) -> Option<i32> {
-    let text = std::fs::read_to_string(shard.join("pid")).ok()?;
+    pid_in(shard, "pid")
+}
+
+/// Returns the leader of a server's process group. That of MySQL also exists while the server restarts.
+fn leader_of(shard: &Path) -> Option<i32> {
+    pid_in(shard, SUPERVISOR_FILE).or_else(|| pid_of(shard))
+}
+
+fn pid_in(shard: &Path, file: &str) -> Option<i32> {
+    let text = std::fs::read_to_string(shard.join(file)).ok()?;
     let pid = text.trim().parse().ok().filter(|p| is_alive(*p))?;
     // The PID may have been reused by another process.
     let command = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
@@ -120,8 +134,14 @@ pub(crate) fn stop_all(dir: &Path) -> Result<()> {
 }
 
 fn stop(shards: &[PathBuf]) -> Result<()> {
-    let pids: Vec<_> = shards.iter().filter_map(|d| pid_of(d)).collect();
-    pids.iter().for_each(|p| terminate(*p));
+    let pids: Vec<_> = shards.iter().filter_map(|d| leader_of(d)).collect();
+    for shard in shards {
+        if let Some(supervisor) = pid_in(shard, SUPERVISOR_FILE) {
+            terminate_group(supervisor);
+        } else if let Some(pid) = pid_of(shard) {
+            terminate(pid);
+        }
+    }
     let mut retries = Backoff::fixed(Duration::from_millis(20)).within(STOP_TIMEOUT);
     for pid in pids {
         while is_running(pid) {
@@ -196,14 +216,6 @@ pub(crate) fn start(
     options: &[String],
     print_line: fn(&str),
 ) -> Result<Vec<Server>> {
-    for program in ["mariadbd", "mariadb-install-db"] {
-        if !in_path(program) {
-            bail!(
-                "{program} is not installed; `make quickstart` installs it, or: \
-                 apt-get install mariadb-server"
-            );
-        }
-    }
     let count = usize::from(count).max(shard_dirs(dir).len());
     let numbers = (1..=count).map(|shard| ServerNumber { shard, instance: 1 });
     start_all(dir, &Vec::from_iter(numbers), options, print_line)
@@ -236,21 +248,6 @@ pub(super) fn start_all(
     Ok(servers)
 }
 
-fn in_path(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let more = ["/usr/sbin", "/usr/local/sbin"].map(PathBuf::from);
-    std::env::split_paths(&path)
-        .chain(more)
-        .any(|d| d.join(program).is_file())
-}
-
-pub(super) fn command(program: &str) -> Command {
-    let mut c = Command::new(program);
-    let path = std::env::var("PATH").unwrap_or_default();
-    c.env("PATH", format!("{path}:/usr/sbin:/usr/local/sbin"));
-    c
-}
-
 fn start_one(
     dir: &Path,
     number: ServerNumber,
@@ -269,15 +266,21 @@ fn start_one(
     let data = shard_dir.join("data");
     let port_file = shard_dir.join("port");
     let saved = port_in(&port_file);
-    if let (Some(_), Some(port)) = (pid_of(&shard_dir), saved) {
+    if let (Some(_), Some(port)) = (leader_of(&shard_dir), saved) {
         print_line(&format!("{label} is running on port {port}"));
         return Ok((Server { name, port, number }, None));
     }
     meta_client::private_files::create_dir(&shard_dir)
         .map_err(|e| anyhow!("{}: {e}", shard_dir.display()))?;
+    let program = ServerProgram::of(dir)?;
+    let setup = ServerSetup {
+        program: &program,
+        server_dir: &shard_dir,
+        options,
+    };
     if !data.join("mysql").is_dir() {
         print_line(&format!("creating {label}"));
-        install(&shard_dir, &data, options, time_zones::file(dir)?)?;
+        setup.install(dir)?;
     }
     let port = saved
         .filter(|p| is_free(*p))
@@ -286,93 +289,20 @@ fn start_one(
     print_line(&format!("starting {label} on port {port}"));
     let log = std::fs::File::create(shard_dir.join("log"))?;
     let err = log.try_clone()?;
-    let child = command("mariadbd")
-        .arg("--no-defaults")
-        .arg(format!("--datadir={}", data.display()))
-        .arg(format!("--pid-file={}", shard_dir.join("pid").display()))
-        .arg(tmpdir_option(&shard_dir)?)
+    let child = setup
+        .start_command()?
         .arg(format!("--port={port}"))
         .arg(format!("--server-id={server_id}"))
-        .args(user_option())
-        .args([
-            "--socket=mysqld.sock",
-            "--bind-address=127.0.0.1",
-            "--skip-name-resolve",
-            "--character-set-server=utf8mb4",
-            "--collation-server=utf8mb4_general_ci",
-            "--performance-schema=OFF",
-            // Production settings, so that `shardctl inspect` reports no findings.
-            "--log-bin=binlog",
-            "--log-slave-updates",
-            "--binlog-format=ROW",
-            "--sync-binlog=1",
-            "--expire-logs-days=1",
-            "--plugin-load-add=disks",
-            "--innodb-buffer-pool-size=256M",
-            REDO_LOG,
-        ])
-        .args(flags(options))
         .stdin(Stdio::null())
         .stdout(log)
         .stderr(err)
         .process_group(0)
         .spawn()
-        .map_err(|e| anyhow!("mariadbd: {e}"))?;
-    Ok((Server { name, port, number }, Some(child)))
-}
-
-/// MariaDB refuses to run as root without `--user=root`.
-fn user_option() -> Option<String> {
-    is_root().then(|| "--user=root".to_string())
-}
-
-#[allow(unsafe_code)]
-pub(super) fn is_root() -> bool {
-    // SAFETY: geteuid has no preconditions.
-    unsafe { libc::geteuid() == 0 }
-}
-
-/// Creates a private tmpdir. In a shared one, a starting server deletes the temporary tables of others.
-fn tmpdir_option(shard_dir: &Path) -> Result<String> {
-    let tmp = shard_dir.join("tmp");
-    std::fs::create_dir_all(&tmp).map_err(|e| anyhow!("{}: {e}", tmp.display()))?;
-    Ok(format!("--tmpdir={}", tmp.display()))
-}
-
-fn flags(options: &[String]) -> impl Iterator<Item = String> {
-    options.iter().map(|o| format!("--{o}"))
-}
-
-fn install(
-    shard_dir: &Path,
-    data: &Path,
-    options: &[String],
-    time_zones: Option<PathBuf>,
-) -> Result<()> {
-    std::fs::create_dir_all(shard_dir).map_err(|e| anyhow!("{}: {e}", shard_dir.display()))?;
-    let tmp = tmpdir_option(shard_dir)?;
-    let out = command("mariadb-install-db")
-        .args([
-            "--no-defaults",
-            &tmp,
-            "--skip-test-db",
-            "--auth-root-authentication-method=normal",
-        ])
-        .args(user_option())
-        .arg(format!("--datadir={}", data.display()))
-        .arg(REDO_LOG)
-        .args(time_zones.map(|f| format!("--extra-file={}", f.display())))
-        .args(flags(options).filter(|o| o.starts_with("--innodb")))
-        .output()
-        .map_err(|e| anyhow!("mariadb-install-db: {e}"))?;
-    if out.status.success() {
-        return Ok(());
+        .map_err(|e| anyhow!("{}: {e}", program.path.display()))?;
+    if program.flavor == ServerFlavor::MySql {
+        std::fs::write(shard_dir.join(SUPERVISOR_FILE), child.id().to_string())?;
     }
-    let text = String::from_utf8_lossy(&out.stderr).into_owned();
-    Err(anyhow!(
-        "mariadb-install-db failed: {text}{}",
-        String::from_utf8_lossy(&out.stdout)
-    ))
+    Ok((Server { name, port, number }, Some(child)))
 }
 
 pub(super) fn is_free(port: u16) -> bool {

@@ -1,9 +1,9 @@
 //! Loads named time zones from the system's zoneinfo files into the quickstart's servers.
 //!
-//! MariaDB's conversion tool emits thousands of statements, which take many seconds to run. They are merged
+//! The conversion tool emits thousands of statements, which take many seconds to run. They are merged
 //! into a few multi-row INSERTs that a new server runs during installation.
 
-use super::servers::command;
+use super::server_program::{ServerProgram, command};
 use anyhow::{Result, anyhow};
 use std::path::{Path, PathBuf};
 
@@ -18,14 +18,16 @@ const ZONE_ID_VARIABLE: &str = "@time_zone_id";
 
 /// Returns the SQL file, generating it if necessary; `None` if the system has no zoneinfo or no conversion
 /// tool.
-pub(super) fn file(dir: &Path) -> Result<Option<PathBuf>> {
+pub(super) fn file(dir: &Path, program: &ServerProgram) -> Result<Option<PathBuf>> {
     std::fs::create_dir_all(dir).map_err(|e| anyhow!("{}: {e}", dir.display()))?;
     let dir = dir.canonicalize().unwrap_or_else(|_| dir.to_path_buf());
     let file = dir.join("time_zones.sql");
     if file.is_file() {
         return Ok(Some(file));
     }
-    let outputs = TOOLS.iter().map(|t| command(t).arg(ZONEINFO).output());
+    let outputs = TOOLS
+        .iter()
+        .map(|t| command(program.tool(t)).arg(ZONEINFO).output());
     let generated = outputs.flatten().find(|o| o.status.success());
     let Some(sql) = generated.and_then(|o| String::from_utf8(o.stdout).ok()) else {
         return Ok(None);

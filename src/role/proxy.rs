@@ -27,6 +27,7 @@ use meta::Service;
 use meta_client::{BoxFuture, MetaError, Registered, token};
 use peers::port::reachable;
 use peers::{LocalPeer, OwnPort, Peers};
+use producer::{ProducerHandler, ProducerServices};
 use rebalance::global_index::IndexJobHandler;
 use rebalance::job::handler::ReshardHandler;
 use stats::config::TracingConfig;
@@ -323,10 +324,14 @@ async fn serve(
         config.backup,
         is_worker,
     ));
+    let configured = control::ConfiguredAccounts {
+        named: config.shards,
+        new_shards: config.new_shards,
+        external: config.external_account,
+    };
     let controller = Controller::start(
         cluster.clone(),
-        config.shards.clone(),
-        config.new_shards.clone(),
+        configured.clone(),
         Duration::from_secs(config.admin.drift_check_s),
     );
     let watcher = CatalogWatcher {
@@ -335,13 +340,14 @@ async fn serve(
         own: own.clone(),
         clients,
         timing,
-        accounts: config.shards,
-        new_shards: config.new_shards,
+        accounts: configured,
     };
     start_tasks(&proxy.shared, &cluster, is_worker)?;
     start_replication_monitor(&proxy.shared, &cluster, &config.alerts)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
+    let sample_rate = &proxy.shared.statistics.slow.samples_per_second_max;
+    control::instance_status::start(cluster.clone(), sample_rate.clone());
     accounts::start(cluster.clone(), service.clone(), own);
     let status = ProxyStatus::new(proxy.shared.clone(), cluster, online.clone(), is_worker);
     let controller = share(controller, &proxy.shared);
@@ -412,10 +418,12 @@ fn cluster(
             is_reshard_worker,
         }),
         alerts: Default::default(),
+        status: Default::default(),
         schema_drift: Default::default(),
         incarnation: proxy.incarnation.clone(),
         sizes: proxy.sizes.clone(),
         repository: Default::default(),
+        stream_status: Default::default(),
         backup_config,
         decision_retention: proxy.transactions.decision_retention(),
     }
@@ -436,8 +444,9 @@ fn client_tls(
 fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: bool) -> Result<()> {
     let statistics = proxy.statistics.clone();
     let registry = proxy.registry.clone();
+    let refused = proxy.metrics.logins_refused.clone();
     control::postgres::primary_watcher::start(cluster.clone());
-    let history = move || statistics.clone().sample_load(registry.clone());
+    let history = move || Arc::clone(&statistics).sample_load(registry.clone(), refused.clone());
     supervisor::spawn_local("load_history", history);
     let shared = proxy.clone();
     supervisor::spawn_local("statement_history", move || shared.clone().record_history());
@@ -445,6 +454,8 @@ fn start_tasks(proxy: &Arc<Shared>, cluster: &Arc<Cluster>, is_reshard_worker: b
     supervisor::spawn_local("statement_sampling", move || {
         shared.clone().sample_statements()
     });
+    let shared = proxy.clone();
+    supervisor::spawn_local("activity", move || shared.clone().sample_activity());
     let shared = proxy.clone();
     supervisor::spawn_local("deadlock_history", move || {
         shared.clone().record_deadlocks()
@@ -540,6 +551,13 @@ fn start_job_runner(
             config: cluster.backup_config.clone(),
         })?;
         handlers.insert(JobType::Backup, Rc::new(backups));
+        let producer = ProducerHandler(ProducerServices {
+            meta: meta.clone(),
+            shards: proxy.directory.clone(),
+            peers: proxy.peers.clone(),
+            transactions: proxy.transactions.clone(),
+        });
+        handlers.insert(JobType::Stream, Rc::new(producer));
     }
     let runner = JobRunner {
         meta,

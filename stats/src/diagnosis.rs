@@ -5,7 +5,7 @@
 
 use crate::cause::{Diagnosis, SlowCause};
 use crate::evidence::{Evidence, ObservedExecution};
-use crate::formatting::{bytes, count, duration};
+use crate::formatting::{bytes, count, duration, row_count};
 use crate::slow_statement::SlowStatement;
 use errors::number::ER_LOCK_WAIT_TIMEOUT;
 
@@ -83,7 +83,7 @@ fn pool_exhaustion(statement: &SlowStatement) -> Option<Diagnosis> {
 }
 
 fn lock_wait(statement: &SlowStatement) -> Option<Diagnosis> {
-    let advice = "Shorten the transaction that holds the lock, or kill its session.";
+    let mut advice = "Shorten the transaction that holds the lock, or kill its session.";
     let timed_out = statement.error == Some(ER_LOCK_WAIT_TIMEOUT);
     let wait = statement.evidence.as_ref().and_then(|e| e.wait.as_ref());
     let Some((wait, us)) = wait.zip(
@@ -100,7 +100,11 @@ fn lock_wait(statement: &SlowStatement) -> Option<Diagnosis> {
     let mut finding = format!("It waited about {waited} for a {lock} on {shard}");
     let mut statements = Vec::new();
     match &wait.blockers[..] {
-        [] => finding += ". The server does not name the holder.",
+        [] => {
+            finding += ". The server does not name the holder.";
+            advice = "Look at Locks during the wait. The holder may be a client that bypasses the proxies, \
+                      such as a backup: see Instances.";
+        }
         [one, ..] if wait.is_certain => {
             let state = if one.is_running { "running" } else { "idle" };
             finding += &format!(", blocked by {one}, which was {state}.");
@@ -162,17 +166,18 @@ fn missing_index(statement: &SlowStatement) -> Option<Diagnosis> {
 
 fn large_transfer(statement: &SlowStatement) -> Option<Diagnosis> {
     let per_second = statement.bytes.saturating_mul(1_000_000) / statement.total_us.max(1);
-    let is_large =
-        statement.bytes >= TRANSFER_BYTES_MIN && per_second >= TRANSFER_BYTES_PER_SECOND_MIN;
+    let is_merging = dominates(statement, statement.merge_us);
+    let explains_time = is_merging || per_second >= TRANSFER_BYTES_PER_SECOND_MIN;
+    let is_large = statement.bytes >= TRANSFER_BYTES_MIN && explains_time;
     (is_large && statement.shards.len() > 1 && !dominates(statement, statement.client_us)).then(|| {
         let size = bytes(statement.bytes);
         let shards = statement.shards.len();
-        let rows = count(statement.rows_sent);
+        let rows = row_count(statement.rows_sent);
         found(
             SlowCause::LargeTransfer,
-            format!("It read {size} from {shards} shards to return {rows} rows."),
-            "Select fewer columns and rows, or let the shards do the work: join on the sharding key, or \
-             make small tables reference tables.",
+            format!("It read {size} from {shards} shards to return {rows}."),
+            "Select fewer columns and rows, page by key instead of OFFSET, or let the shards do the work: \
+             join on the sharding key, or make small tables reference tables.",
         )
     })
 }
@@ -188,7 +193,8 @@ fn slow_shard(statement: &SlowStatement) -> Option<Diagnosis> {
         .iter()
         .any(|(item, value)| item == "access" && value == "read");
     if !is_plain_read || statement.evidence.is_some() {
-        execution(statement)?;
+        // The time of a scan says more about the plan than about the shard.
+        execution(statement).filter(|e| !e.plan.iter().any(|row| row.is_large_scan()))?;
     }
     (is_comparable && stands_out && dominates(statement, slowest.waited_us)).then(|| {
         let slow = duration(slowest.waited_us);

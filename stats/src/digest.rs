@@ -6,6 +6,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::hash::Hasher;
 use std::str::FromStr;
+use std::sync::Arc;
 
 /// Separates database and SQL in the hash input; never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
@@ -29,7 +30,7 @@ pub fn truncate_for_display(mut text: String) -> String {
 /// Identifies a digest; identical on every proxy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
-pub struct DigestId(pub(crate) u64);
+pub struct DigestId(pub u64);
 
 impl fmt::Display for DigestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -76,7 +77,7 @@ pub struct Digest {
     /// The current database; empty for none.
     pub database: Box<str>,
     /// The normalized statement, truncated for display.
-    pub text: Box<str>,
+    pub text: Arc<str>,
     /// Cached index of this digest in the digest table.
     pub(crate) index: Cell<u32>,
 }

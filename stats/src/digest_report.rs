@@ -1,6 +1,9 @@
 //! Digest reports, as exchanged between proxies and returned by the API. The caller merges them.
 
-use crate::digest::DigestId;
+use crate::cause::SlowCause;
+use crate::details::DigestDetails;
+use crate::digest::{Digest, DigestId};
+use crate::formatting::{average, bytes};
 use crate::statement_stats::StatementStats;
 use crate::totals::StatementTotals;
 use serde::{Deserialize, Serialize};
@@ -76,6 +79,58 @@ pub struct DigestView {
     /// Statistics of the digest's statements.
     #[serde(flatten)]
     pub stats: StatementStats,
+    /// Plans, errors and tags.
+    #[serde(default)]
+    pub details: DigestDetails,
+}
+
+impl DigestView {
+    /// Describes a digest.
+    pub fn new(digest: &Digest, stats: StatementStats, details: DigestDetails) -> Self {
+        Self {
+            id: digest.id,
+            database: digest.database.to_string(),
+            text: digest.text.to_string(),
+            stats,
+            details,
+        }
+    }
+
+    /// The time of a cause. One that only samples reveal also gets its share of the unsampled slow time.
+    pub fn estimated_us(&self, cause: SlowCause) -> u64 {
+        use SlowCause::{LockWait, MissingIndex, MissingShardingKey};
+        const SEEN_MIN: u64 = 3;
+        let needs_sample = matches!(cause, LockWait | MissingIndex | MissingShardingKey);
+        let seen = self.stats.causes.get(&cause);
+        let seen = seen.filter(|count| needs_sample && **count >= SEEN_MIN);
+        let unsampled = self.details.unsampled;
+        // Assuming one more sample to the contrary keeps a few from claiming everything.
+        let judged = self.stats.totals.slow.saturating_sub(unsampled.count) + 1;
+        let unseen_us = unsampled.total_us / judged * seen.unwrap_or(&0);
+        self.details.causes_us.get(&cause).unwrap_or(&0) + unseen_us
+    }
+
+    /// The cause whose slow executions took more than half of the time of all executions.
+    pub fn main_cause(&self) -> Option<SlowCause> {
+        let mut causes = self.details.causes_us.keys().copied();
+        causes.find(|cause| self.estimated_us(*cause) > self.stats.totals.total_us / 2)
+    }
+
+    /// States the kind of plan, and the rows examined against those returned.
+    pub fn plan_summary(&self) -> String {
+        let totals = &self.stats.totals;
+        let used = average(totals.rows_sent + totals.rows_changed, totals.count.max(1));
+        let examined = match self.details.plans.first() {
+            Some(plan) => plan.examined(),
+            None => "unknown".to_string(),
+        };
+        let kind = self.details.kind();
+        let received = bytes(totals.bytes / totals.count.max(1));
+        format!(
+            "Kind: {kind}. Rows examined: {examined}. Rows returned or changed: {used}. \
+             Received from shards: {received}."
+        )
+    }
 }
 
 /// Digests by id, whose statistics can be merged.
@@ -86,7 +141,10 @@ impl DigestSet {
     /// Adds a digest's statistics.
     pub fn add(&mut self, view: DigestView) {
         match self.0.entry(view.id) {
-            Entry::Occupied(mut known) => known.get_mut().stats.merge(&view.stats),
+            Entry::Occupied(mut known) => {
+                known.get_mut().stats.merge(&view.stats);
+                known.get_mut().details.merge(view.details);
+            }
             Entry::Vacant(free) => drop(free.insert(view)),
         }
     }
@@ -170,7 +228,6 @@ impl DigestReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::digest::Digest;
     use crate::statement_stats::Subtotal;
 
     fn view(text: &str, count: u64, total_us: u64) -> DigestView {
@@ -183,6 +240,40 @@ mod tests {
             database: String::new(),
             text: text.to_string(),
             stats,
+            details: Default::default(),
+        }
+    }
+
+    #[test]
+    fn a_cause_needs_most_of_the_time() {
+        let mut digest = view("a", 61, 100);
+        for (us, cause) in [(50, None), (51, Some(SlowCause::SlowShard))] {
+            digest.details.causes_us.insert(SlowCause::SlowShard, us);
+            assert_eq!(digest.main_cause(), cause);
+        }
+    }
+
+    #[test]
+    fn only_enough_samples_of_a_hidden_cause_stand_for_unsampled_time() {
+        for (cause, seen, sampled, is_claimed) in [
+            (SlowCause::MissingIndex, 6, 6, true),
+            (SlowCause::MissingIndex, 2, 2, false),
+            (SlowCause::LockWait, 6, 20, false),
+            (SlowCause::SlowShard, 6, 6, false),
+        ] {
+            let mut digest = view("a", 61, 61_000);
+            digest.stats.totals.slow = 61;
+            digest.stats.causes.insert(cause, seen);
+            for n in 0..61 {
+                digest.details.add(&crate::totals::Measurement {
+                    total_us: 1_000,
+                    is_slow: true,
+                    is_sampled: n < sampled,
+                    cause: (n < seen).then_some(cause),
+                    ..Default::default()
+                });
+            }
+            assert_eq!(digest.main_cause(), is_claimed.then_some(cause));
         }
     }
 

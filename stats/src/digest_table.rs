@@ -4,6 +4,7 @@
 //! Counting a statement of a tracked digest needs no allocation and no hash lookup.
 
 use crate::cause::SlowCause;
+use crate::details::DigestDetails;
 use crate::digest::{Digest, DigestId};
 use crate::digest_report::{DigestSet, DigestView};
 use crate::histogram::Histogram;
@@ -14,7 +15,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 /// Upper bound on the memory of a typical entry: strings, histogram, totals and index slot.
-pub const DIGEST_BYTES: usize = 3_072;
+pub const DIGEST_BYTES: usize = 3_584;
 /// Minimum capacity, regardless of the memory budget.
 const DIGESTS_MIN: usize = 64;
 /// A full table evicts one in this many of its digests at once.
@@ -93,6 +94,18 @@ impl Counters {
 struct Entry {
     digest: Rc<Digest>,
     counters: Counters,
+    kinds: Subtotals<&'static str>,
+    details: DigestDetails,
+}
+
+impl Entry {
+    fn add(&mut self, measurement: &Measurement<'_>) {
+        self.counters.add(measurement);
+        self.details.add(measurement);
+        let kind = measurement.kind;
+        let us = measurement.total_us;
+        self.kinds.add(|k| *k == kind, || kind, us, usize::MAX);
+    }
 }
 
 /// The contents of a digest table.
@@ -139,13 +152,13 @@ impl DigestTable {
         if let Some(entry) = self.entries.get_mut(index)
             && entry.digest.id == digest.id
         {
-            return entry.counters.add(measurement);
+            return entry.add(measurement);
         }
         match self.find_or_insert(digest, measurement.total_us) {
             Some(index) => {
                 digest.index.set(index as u32);
                 if let Some(entry) = self.entries.get_mut(index) {
-                    entry.counters.add(measurement);
+                    entry.add(measurement);
                 }
             }
             None => self.others.add(measurement),
@@ -173,6 +186,8 @@ impl DigestTable {
         self.entries.push(Entry {
             digest: digest.clone(),
             counters: Counters::default(),
+            kinds: Subtotals::default(),
+            details: DigestDetails::default(),
         });
         Some(index)
     }
@@ -213,13 +228,11 @@ impl DigestTable {
         counts.others.shards = named.collect();
         let untracked = std::mem::take(&mut self.others);
         counts.others.merge(&untracked.stats(&shard_name));
-        for Entry { digest, counters } in self.entries.drain(..) {
-            counts.digests.add(DigestView {
-                id: digest.id,
-                database: digest.database.to_string(),
-                text: digest.text.to_string(),
-                stats: counters.stats(&shard_name),
-            });
+        for mut entry in self.entries.drain(..) {
+            entry.details.kinds = entry.kinds.named(|kind| kind.to_string());
+            let stats = entry.counters.stats(&shard_name);
+            let view = DigestView::new(&entry.digest, stats, entry.details);
+            counts.digests.add(view);
         }
         self.indexes.clear();
         if std::mem::take(&mut self.threshold_us) > 0 {

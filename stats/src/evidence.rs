@@ -1,7 +1,9 @@
 //! What the servers report about a statement while it runs.
 
-use serde::{Deserialize, Serialize};
+use crate::formatting::row_count;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
+use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// A client that holds or waits for a lock.
@@ -21,6 +23,34 @@ pub struct LockClient {
     pub is_running: bool,
     /// Seconds since the statement began, or since the client became idle.
     pub seconds: u64,
+    /// The latest finished statements of its transaction, without literals; in a deadlock also its locks.
+    #[serde(default, serialize_with = "to_json", deserialize_with = "from_json")]
+    pub transaction: Vec<String>,
+}
+
+/// Leaves a field out of the history's binary records, whose layout is fixed.
+fn to_json<S: Serializer>(lines: &[String], to: S) -> Result<S::Ok, S::Error> {
+    if to.is_human_readable() {
+        return lines.serialize(to);
+    }
+    to.serialize_unit()
+}
+
+fn from_json<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    if from.is_human_readable() {
+        return Vec::deserialize(from);
+    }
+    Ok(Vec::new())
+}
+
+/// Executions of one digest in a row by one session.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Repetition {
+    /// Their number.
+    pub count: u64,
+    /// The digest text of the statement just before them.
+    #[schema(value_type = Option<String>)]
+    pub after: Option<Arc<str>>,
 }
 
 impl fmt::Display for LockClient {
@@ -40,7 +70,7 @@ impl fmt::Display for LockClient {
 /// A wait for a lock on one server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ObservedWait {
-    /// Name of the shard or replica.
+    /// Name of the shard or replica, or `the proxy`.
     pub shard: String,
     /// The kind of lock, such as `row lock` or `table metadata lock`.
     pub lock: String,
@@ -49,6 +79,9 @@ pub struct ObservedWait {
     /// False if `blockers` are only the candidates, because the server does not name the holder.
     pub is_certain: bool,
 }
+
+/// What a schema change waits for while others use its table.
+pub const METADATA_LOCK: &str = "table metadata lock";
 
 /// One row of a server's EXPLAIN output. It holds no literals.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -63,6 +96,29 @@ pub struct ExplainRow {
     pub rows: u64,
     /// The `Extra` column.
     pub extra: String,
+}
+
+/// A scan of fewer rows needs no index.
+pub const SCAN_ROWS_MIN: u64 = 1_000;
+
+impl ExplainRow {
+    /// True if the server walks an index and discards rows. Under a LIMIT, `rows` may assume that all match.
+    pub fn is_filtered_index_scan(&self) -> bool {
+        self.access == "index" && self.extra.contains("Using where")
+    }
+
+    /// True if the server reads a whole table or index of many rows.
+    pub fn is_large_scan(&self) -> bool {
+        let access = self.access.trim_start_matches("hash_");
+        matches!(access, "ALL" | "index") && self.rows >= SCAN_ROWS_MIN
+    }
+}
+
+impl fmt::Display for ExplainRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {} ", self.table, self.access, self.key)?;
+        write!(f, "{}  {}", row_count(self.rows), self.extra)
+    }
 }
 
 /// An index that would spare the server a scan.
@@ -135,6 +191,14 @@ pub struct Samples {
 }
 
 impl Samples {
+    /// The lock wait that the latest sample found.
+    pub fn latest_wait(&self) -> Option<&ObservedWait> {
+        match &self.latest {
+            Some(Sample::Waiting(wait)) => Some(wait),
+            _ => None,
+        }
+    }
+
     /// Adds a sample that was taken when the statement had run for `age_us`.
     pub fn add(&mut self, age_us: u64, sample: Sample) {
         self.settle(self.ages_us.1);

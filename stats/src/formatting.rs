@@ -30,12 +30,20 @@ pub fn duration(us: u64) -> String {
     }
 }
 
+/// Formats milliseconds as a duration.
+pub fn millis(ms: u64) -> String {
+    match ms {
+        0..1_000 => format!("{ms} ms"),
+        _ => duration(ms.saturating_mul(1_000)),
+    }
+}
+
 /// Formats seconds as an approximate duration.
 pub fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
+        120..7_200 => format!("{} min", (seconds + 30) / 60),
+        7_200..172_800 => format!("{} h", (seconds + 1_800) / 3_600),
         _ => format!("{} days", seconds / 86_400),
     }
 }
@@ -46,6 +54,11 @@ pub fn count(n: u64) -> String {
         0..100_000 => grouped(n),
         _ => scaled(n as f64 / 1_000.0, 1_000.0, &["k", "M", "G", "T"]),
     }
+}
+
+/// Formats a number of rows: 1 row, 12,345 rows.
+pub fn row_count(n: u64) -> String {
+    format!("{} row{}", count(n), if n == 1 { "" } else { "s" })
 }
 
 /// Formats the average `sum / of`.
@@ -150,6 +163,11 @@ mod tests {
             ["0", "0.50", "12,345"]
         );
         assert_eq!([ago(9_000, 10_000), ago(0, 300_000)], ["now", "5 min ago"]);
+        assert_eq!(
+            [12, 1_250, 298_427].map(millis),
+            ["12 ms", "1.25 s", "5 min"]
+        );
+        assert_eq!([1, 2].map(row_count), ["1 row", "2 rows"]);
         assert_eq!(percent(1, 3), 33);
         assert_eq!(
             [average(9, 3), average(8, 9), average(105, 10)],

@@ -3,9 +3,11 @@
 //! Pure: no clock, runtime or files. All structures use bounded memory. Each worker counts on its
 //! own ([`DigestTable`], [`WorkerTotals`]); readers merge the results.
 
+pub mod activity;
 pub mod audit;
 mod cause;
 pub mod config;
+pub mod details;
 mod diagnosis;
 mod digest;
 mod digest_report;
@@ -17,11 +19,13 @@ pub mod history;
 mod load;
 mod online_value;
 mod partitions;
+mod sampled_plan;
 mod sketch;
 pub mod slow_log;
 mod slow_statement;
 mod statement_stats;
 mod timestamp;
+pub mod top_keys;
 mod totals;
 pub mod trace;
 
@@ -36,6 +40,7 @@ pub use load::{
 };
 pub use online_value::OnlineValue;
 pub use partitions::{PartitionKey, PartitionLoad, PartitionTable, merge_partitions};
+pub use sampled_plan::SampledPlan;
 pub use slow_statement::{ShardTime, SlowRing, SlowStatement};
 pub use statement_stats::{LATENCY_BITS, StatementStats, Subtotal};
 pub use timestamp::UtcTimestamp;

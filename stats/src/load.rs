@@ -41,6 +41,7 @@ impl WorkerTotals {
             total_us: self.total_us.load(Ordering::Relaxed),
             errors: self.errors.load(Ordering::Relaxed),
             slow: self.slow.load(Ordering::Relaxed),
+            ..Default::default()
         }
     }
 }
@@ -57,6 +58,12 @@ pub struct LoadTotals {
     pub errors: u64,
     /// Number of slow statements.
     pub slow: u64,
+    /// Number of new client connections.
+    #[serde(default)]
+    pub connections: u64,
+    /// Number of failed logins.
+    #[serde(default)]
+    pub failed_logins: u64,
 }
 
 impl LoadTotals {
@@ -66,6 +73,8 @@ impl LoadTotals {
         self.total_us += other.total_us;
         self.errors += other.errors;
         self.slow += other.slow;
+        self.connections += other.connections;
+        self.failed_logins += other.failed_logins;
     }
 
     /// The difference from an earlier snapshot.
@@ -75,6 +84,8 @@ impl LoadTotals {
             total_us: self.total_us.saturating_sub(earlier.total_us),
             errors: self.errors.saturating_sub(earlier.errors),
             slow: self.slow.saturating_sub(earlier.slow),
+            connections: self.connections.saturating_sub(earlier.connections),
+            failed_logins: self.failed_logins.saturating_sub(earlier.failed_logins),
         }
     }
 }

@@ -13,8 +13,6 @@ pub const LATENCY_BITS: u32 = 3;
 pub(crate) const OTHERS: &str = "(others)";
 /// Users listed individually in merged statistics.
 const USERS_MAX: usize = 32;
-/// A cause is reported if it explains one in this many of the diagnosed executions.
-const REPORTED_ONE_IN: u64 = 5;
 
 /// The statements of one shard or one user.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -54,7 +52,7 @@ pub struct StatementStats {
     pub causes: BTreeMap<SlowCause, u64>,
 }
 
-fn merge_subtotals(
+pub(crate) fn merge_subtotals(
     sum: &mut BTreeMap<String, Subtotal>,
     other: &BTreeMap<String, Subtotal>,
     names_max: usize,
@@ -87,14 +85,5 @@ impl StatementStats {
     /// at most an eighth too high, and never above the maximum.
     pub fn quantile_us(&self, thousandths: u64) -> u64 {
         self.latency.quantile(thousandths).min(self.totals.max_us)
-    }
-
-    /// The causes that explain a substantial part of the diagnosed statements, most frequent first.
-    pub fn main_causes(&self) -> Vec<(SlowCause, u64)> {
-        let diagnosed: u64 = self.causes.values().sum();
-        let all = self.causes.iter().map(|(cause, count)| (*cause, *count));
-        let mut main = Vec::from_iter(all.filter(|(_, n)| n * REPORTED_ONE_IN >= diagnosed));
-        main.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-        main
     }
 }

@@ -1,6 +1,7 @@
 //! Per-statement measurements and their totals.
 
 use crate::cause::SlowCause;
+use crate::evidence::Repetition;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -29,10 +30,20 @@ pub struct Measurement<'a> {
     pub is_slow: bool,
     /// The diagnosed cause of a slow statement.
     pub cause: Option<SlowCause>,
+    /// True if a slow statement was sampled.
+    pub is_sampled: bool,
     /// Id of each shard involved, and its response time.
     pub shards: &'a [(u32, u64)],
     /// User name.
     pub user: &'a str,
+    /// The kind of the proxy's plan.
+    pub kind: &'static str,
+    /// The error's message, without literals.
+    pub message: &'a str,
+    /// The text of the comment that may hold tags.
+    pub comment: &'a str,
+    /// The session's executions of the digest in a row, up to this one.
+    pub repetition: Option<&'a Repetition>,
 }
 
 /// Time spent on the shards: the total minus the `others`.

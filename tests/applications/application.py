@@ -24,6 +24,8 @@ URL = f"http://127.0.0.1:{HTTP_PORT}"
 # Where install.sh put the applications, and an empty directory for their files.
 APPLICATIONS = pathlib.Path(os.environ["APPLICATIONS"]).resolve()
 WORK = pathlib.Path(os.environ["WORK"]).resolve()
+# Set to only install the application, so that `shardctl advise` can see its schema.
+INSTALL_ONLY = "INSTALL_ONLY" in os.environ
 # Hashing distributes consecutive ids evenly, so that this many reach each of three shards.
 NAMES = [f"member{n:02}" for n in range(12)]
 SECRET = "a-long-Passw0rd"
@@ -70,6 +72,7 @@ class Browser:
     """An HTTP client with cookies."""
 
     def __init__(self):
+        self.response_headers = {}
         self.opener = urllib.request.build_opener(
             urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor(http.cookiejar.CookieJar())
         )
@@ -81,6 +84,7 @@ class Browser:
             response = self.opener.open(request, timeout=180)
         except urllib.error.HTTPError as error:
             response = error
+        self.response_headers = response.headers
         text = response.read().decode()
         is_expected = response.status == status if status else response.status < 300
         assert is_expected, f"{method} {path}: {response.status} {text[:3000]}"

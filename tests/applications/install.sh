@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Installs Gitea (conda-forge, needs micromamba), MediaWiki (Debian, needs apt-get) and Spring Batch (Maven)
-# in DIR, not system-wide. The other programs come from `make install-test-tools install-application-tools`.
-#   install.sh DIR [gitea | mediawiki | spring_batch]...
+# Installs Gitea (conda-forge, needs micromamba), MediaWiki (Debian, needs apt-get), Spring Batch, Flowable and
+# Debezium (Maven) and Keystone (PyPI) in DIR, not system-wide. The other programs come from
+# `make install-test-tools install-application-tools`.
+#   install.sh DIR [gitea | mediawiki | spring_batch | flowable | keystone | debezium]...
 set -euo pipefail
 drivers=$(realpath "$(dirname "$0")")
 mkdir -p "$1"
@@ -22,14 +23,25 @@ install_mediawiki() {
   rm ./*.deb
 }
 
-install_spring_batch() {
-  rm -rf spring_batch
-  mkdir spring_batch
-  cp "$drivers/spring_batch/pom.xml" spring_batch
-  mvn --quiet --file spring_batch dependency:copy-dependencies -DoutputDirectory="$PWD/spring_batch"
+from_maven() {
+  rm -rf "$1"
+  mkdir "$1"
+  cp "$drivers/$1/pom.xml" "$1"
+  mvn --quiet --file "$1" dependency:copy-dependencies -DoutputDirectory="$PWD/$1"
 }
 
-for application in ${*:-gitea mediawiki spring_batch}; do
+install_spring_batch() { from_maven spring_batch; }
+
+install_flowable() { from_maven flowable; }
+
+install_debezium() { from_maven debezium; }
+
+install_keystone() {
+  python3 -m venv --clear keystone
+  keystone/bin/pip install --quiet --requirement "$drivers/keystone/requirements.txt"
+}
+
+for application in ${*:-gitea mediawiki spring_batch flowable keystone}; do
   [ ! -e "$application.complete" ] || continue
   "install_$application"
   touch "$application.complete"

@@ -261,6 +261,11 @@ async function inspect(page) {
   await click(page, PREVIEW);
   await confirm(page, "Run by administrator olga");
   has(await textOf(page), "shard s1");
+  await eventually("the other proxy shows the same inspection", async () => {
+    const other = await (await fetch(`http://127.0.0.1:${API}/inspection`)).text();
+    await page.goto(`${at}/inspection`);
+    return other.includes((await textOf(page)).match(/Run .*at [^(]+/)[0]);
+  });
   await look(page, "inspection");
   await audited(page, "ran an inspection");
 }

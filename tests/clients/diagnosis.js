@@ -49,6 +49,10 @@ async function kills_blocker(page) {
   assert(tree.join() === `session ${holder.threadId},session ${waiter.threadId}`, `the tree is: ${tree}`);
   const deadlocks = (await texts(page, "#deadlocks summary b")).sort();
   assert(deadlocks[0] === "cross-shard deadlock" && deadlocks.at(-1) === "deadlock", `deadlocks: ${deadlocks}`);
+  const steps = (await texts(page, "#deadlocks li")).join();
+  for (const part of ["WHERE id = ? on s2", "Waited for a lock on s1", "Held PRIMARY", "Waited for PRIMARY"]) {
+    assert(steps.includes(part), `${part} is not in: ${steps}`);
+  }
   await shoot(page, "locks");
   // The section is replaced every moment, so the click needs no coordinates.
   await Promise.all([page.waitForNavigation(), page.evaluate(() => document.querySelector("#blocking button").click())]);

@@ -12,7 +12,7 @@ const DEADLINE_MS = 120000;
 const VIEWS = [["light", 1280], ["dark", 1280], ["light", 390]];
 const at = `http://127.0.0.1:${ADMIN}`;
 const axe = readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
-const PAGES = ["/", "/statements", "/slow", "/compare", "/running", "/locks", "/rules", "/alerts", "/topology", "/partitions", "/jobs", "/backups", "/inspection", "/transactions", "/settings", "/audit"];
+const PAGES = ["/", "/activity", "/statements", "/slow", "/compare", "/running", "/locks", "/rules", "/alerts", "/topology", "/partitions", "/jobs", "/backups", "/inspection", "/transactions", "/settings", "/audit"];
 const SLOW = "SELECT COUNT(*) FROM orders o WHERE o.note NOT LIKE '%<img src=x onerror=alert(1)>%' AND SLEEP(0.05) = 0";
 
 const assert = (holds, what) => {
@@ -75,6 +75,8 @@ async function check_page(browser, path, theme, width) {
   assert(response.ok(), `${path}: ${response.status()}`);
   const wide = await page.evaluate(() => document.documentElement.scrollWidth - window.innerWidth);
   assert(wide <= 0, `${path} is ${wide} px too wide at ${width}`);
+  const digestsFit = await page.$$eval(".digests", (all) => all.every((t) => t.offsetWidth <= window.innerWidth));
+  assert(digestsFit, `${path}: the digest list needs scrolling at ${width}`);
   const { violations } = await page.evaluate(`${axe}; axe.run({ resultTypes: ["violations"] })`);
   const shown = violations.map((v) => `${v.id}: ${v.help}: ${v.nodes.map((n) => n.html).slice(0, 3).join(" ")}`);
   assert(shown.length === 0, `${path} (${theme}, ${width}): ${shown.join("\n")}`);
@@ -148,7 +150,11 @@ async function hover_and_zoom(browser) {
   const page = await open(browser);
   await page.setViewport({ width: 1280, height: 900 });
   await page.goto(`${at}/?from=now-1h&to=now`);
-  const box = await page.$eval(".plot", (plot) => plot.getBoundingClientRect().toJSON());
+  const box = await page.evaluate(() => {
+    // An alert that fires meanwhile would move the chart.
+    document.querySelector("[data-live='/live/overview']").hidden = true;
+    return document.querySelector(".plot[aria-label^='QPS']").getBoundingClientRect().toJSON();
+  });
   const move = (x) => page.mouse.move(box.x + x * box.width, box.y + box.height / 2);
   await move(0.9999);
   const tooltip = await page.$eval(".tooltip", (t) => t.innerText);

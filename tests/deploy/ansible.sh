@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
-# The soak part `ansible`: installs, upgrades and scales out a cluster on four test hosts, under transfers through
-# HikariCP and haproxy. Needs root. SHARDWRIGHT_PREVIOUS names a directory with the binaries to upgrade from.
+# The soak part `ansible`, which needs root. Arguments select among these parts:
+#   lint            ansible-lint
+#   mysql, mariadb  --check, zones and a backup schedule, on two test hosts with that server
+#   upgrade         installs, upgrades and scales out four hosts, under transfers through HikariCP and haproxy
+# SHARDWRIGHT_PREVIOUS names a directory with the binaries to upgrade from.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 PATH=$PATH:/usr/sbin
@@ -10,6 +13,7 @@ logs=$target/test-logs/ansible
 work=$target/tmp/ansible
 secrets=$work/secrets
 current=${BINARIES:-$target/debug}
+mysql=$target/mysql-8.4
 # shellcheck source=tests/deploy/hosts.sh
 . tests/deploy/hosts.sh
 
@@ -27,9 +31,18 @@ eventually() {
   done
 }
 
-install_tools() {
-  [ -x "$tools/bin/ansible-playbook" ] ||
-    { python3 -m venv "$tools" && "$tools/bin/pip" install --quiet 'ansible-core>=2.19,<2.20'; }
+install_ansible() {
+  [ ! -x "$tools/bin/ansible-lint" ] || return 0
+  python3 -m venv "$tools"
+  "$tools/bin/pip" install --quiet 'ansible-core>=2.19,<2.20' 'ansible-lint==26.11.0'
+}
+
+lint() (
+  cd deploy/ansible
+  PATH=$tools/bin:$PATH LC_ALL=C.UTF-8 ansible-lint --offline --strict --profile production </dev/null
+)
+
+build_transfers() {
   for jar in com.zaxxer:HikariCP:6.2.1 org.slf4j:slf4j-api:1.7.36 com.mysql:mysql-connector-j:9.1.0; do
     [ -f "$tools/java/$(cut -d: -f2- <<<"$jar" | tr : -).jar" ] ||
       mvn -q dependency:copy -Dartifact=$jar -DoutputDirectory="$tools/java"
@@ -37,7 +50,7 @@ install_tools() {
   javac -cp "$tools/java/*" -d "$tools/java" tests/deploy/Transfers.java
 }
 
-build_packages() {
+build_previous_package() {
   local previous=${SHARDWRIGHT_PREVIOUS:-$tools/previous}
   if [ -z "${SHARDWRIGHT_PREVIOUS:-}" ]; then
     SHARDWRIGHT_BUILD=previous tests/run.sh build
@@ -46,7 +59,6 @@ build_packages() {
   fi
   ! cmp -s "$previous/shardwright" "$current/shardwright" || fail "both builds are the same"
   GZIP_LEVEL=1 BINARIES=$previous DIST=$tools/old deploy/package/build.sh >/dev/null
-  GZIP_LEVEL=1 BINARIES=$current DIST=$tools/new deploy/package/build.sh >/dev/null
 }
 
 # A package that claims to be from the distant future.
@@ -68,7 +80,7 @@ ansible_python_interpreter=/usr/bin/python3
 ansible_ssh_common_args=$(ssh_options)
 shardwright_load_balancer=10.77.0.254
 shardwright_proxy_config={"proxy": {"workers": 1, "shutdown_delay_s": 3}}
-shardwright_mariadb_config={"innodb_log_file_size": "16M"}
+shardwright_server_config={"innodb_log_file_size": "16M"}
 
 [metadata]
 10.77.0.1 shardwright_node_id=1
@@ -104,11 +116,16 @@ changes_nothing() {
   ! grep 'changed=[1-9]' "$log" || fail "$1 changed something"
 }
 
+# said TEXT: the last playbook has printed this.
+said() {
+  tr -s ' \n' ' ' <"$log" | grep -F "$1" >/dev/null || { tail -40 "$log"; fail "$log does not say: $1"; }
+}
+
 # stops REASON PLAY_ARGUMENT...
 stops() {
   ! play "${@:2}" || fail "$2 was accepted"
-  tr -s ' \n' ' ' <"$log" | grep -F "$1" >/dev/null || { tail -40 "$log"; fail "$2 did not say: $1"; }
-  is_serving
+  said "$1"
+  [ -z "${transfers:-}" ] || is_serving
 }
 
 # refuses REASON PLAY_ARGUMENT...: stops before it changes anything.
@@ -166,9 +183,9 @@ runs() {
 
 start_hosts() {
   start_network
-  for n in 1 2 3 4; do start_host $n; done
-  for n in 1 2 3 4; do eventually "host $n has booted" on $n true; done
-  write_inventory
+  create_data_directory
+  for n in $hosts; do start_host "$n"; done
+  for n in $hosts; do eventually "host $n has booted" on "$n" true; done
 }
 
 check_install() {
@@ -228,7 +245,7 @@ check_reconfiguration() {
   sed -i 's/"workers": 1/&, "max_connections": 500/; $a [shards]\nelsewhere shardwright_shard=s2' \
     "$work/inventory.ini"
   sed -i '/^10.77.0.3 shardwright_shard/d
-    /^elsewhere/s/$/ shardwright_address=10.77.0.3 shardwright_install_mariadb=false/' "$work/inventory.ini"
+    /^elsewhere/s/$/ shardwright_address=10.77.0.3 shardwright_install_server=false/' "$work/inventory.ini"
   succeeds "new settings and certificates" install "$new" -e shardwright_renew_certificates=true
   [ "$(on 1 cat /etc/shardwright/host.pem)" != "$before" ] || fail "the certificate was not renewed"
   [ "$(grep -A1 'Restart shardwright-proxy' "$log" | grep -c ^changed)" = 3 ] || fail "no rolling restart"
@@ -236,14 +253,101 @@ check_reconfiguration() {
 }
 
 save_journals() {
-  for n in 1 2 3 4; do on $n journalctl --no-pager >"$logs/host$n.log" 2>&1 || true; done
+  for n in $hosts; do on "$n" journalctl --no-pager >"$logs/host$n.log" 2>&1 || true; done
 }
 
-scenario() {
-  old=$(echo "$tools"/old/*.deb) new=$(echo "$tools"/new/*.deb)
-  mount -t tmpfs -o mode=755 tmpfs "$work"
-  trap save_journals EXIT
+write_zoned_inventory() {
+  local options='{"innodb_log_file_size": "16M"}'
+  [ "$server" != mysql ] || options='{"innodb_redo_log_capacity": "16M", "innodb_log_writer_threads": "OFF"}'
+  openssl rand -hex 32 >"$work/backup.key"
+  echo AWS_REGION=test >"$work/backup.env"
+  local files="\"key_file\": \"$work/backup.key\", \"environment_file\": \"$work/backup.env\""
+  cat >"$work/inventory.ini" <<END
+[all:vars]
+ansible_user=root
+ansible_python_interpreter=/usr/bin/python3
+ansible_ssh_common_args=$(ssh_options)
+shardwright_proxy_config={"proxy": {"workers": 1, "shutdown_delay_s": 0}}
+shardwright_server=$server
+shardwright_server_config=$options
+shardwright_backup={"to": "/mnt/shared/backups", "every": "24h", "keep": "14d", $files}
+
+[metadata]
+10.77.0.1 shardwright_node_id=1
+
+[proxies]
+10.77.0.1
+10.77.0.2
+
+[shards]
+10.77.0.1 shardwright_shard=s1 shardwright_zone=east
+10.77.0.2 shardwright_shard=s1 shardwright_zone=west
+END
+}
+
+# shows PATTERN SHARDCTL_ARGUMENT...
+shows() { ctl "${@:2}" | grep -E "$1" >/dev/null; }
+
+# Prints what a playbook could change on the hosts and in the secrets.
+snapshot() {
+  for n in $hosts; do
+    on "$n" "find /etc /usr/bin -type f -printf '%p %T@\n' | sort; pidof shardwright ${server}d || true"
+  done
+  [ ! -d "$secrets" ] || find "$secrets" -name .package -prune -o -type f -printf '%p %T@\n' | sort
+}
+
+# previews PLAY_ARGUMENT...: --check succeeds, and changes nothing.
+previews() {
+  snapshot >"$work/before"
+  succeeds "$@" --check --diff
+  snapshot | diff "$work/before" - || fail "$1 changed something"
+}
+
+check_zoned_install() {
+  sed 's/ shardwright_zone=west//; s/"keep"/"kepe"/' "$work/inventory.ini" >"$work/wrong.ini"
+  inventory=$work/wrong.ini refuses "needs a shardwright_zone" "missing zone" install "$new"
+  said 'has no key "kepe"'
+  previews "check of fresh hosts" install "$new"
+  said "Would add 10.77.0.2 to shard s1"
+
+  succeeds "install" install "$new"
+  eventually "the replica acknowledges" shows 'west.*acknowledging' instance list
+  shows 's1-1.*east' instance list || fail "the primary has no zone"
+  eventually "there is a backup" shows 'backup-2' backup list
+  shows '\(encrypted' backup list || fail "the backup is not encrypted"
+  sql 10.77.0.1 "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY); INSERT INTO d.t VALUES (7)"
+  ctl shard switchover s1 --yes >/dev/null
+  [ "$(sql 10.77.0.2 'SELECT id FROM d.t')" = 7 ] || fail "the new primary does not serve"
+  changes_nothing "check of installed hosts" install "$new" --check
+  changes_nothing "check of an upgrade" upgrade "$new" --check
+}
+
+check_zone_and_schedule_changes() {
+  local renew=(-e shardwright_renew_certificates=true)
+  sed -i 's/zone=east/zone=north/; s/"14d"/"3d"/' "$work/inventory.ini"
+  previews "check of changes" install "$new" "${renew[@]}"
+  [ "$(grep -c 'Would start or restart' "$log")" = 1 ] || fail "not exactly one proxy would restart"
+  shows east instance list || fail "--check changed the zone"
+  shows 14days backup list || fail "--check changed the schedule"
+  succeeds "changes" install "$new" "${renew[@]}"
+  shows north instance list || fail "the zone has not changed"
+  shows 3days backup list || fail "the schedule has not changed"
+}
+
+zoned_scenario() {
+  server=$1 hosts="1 2"
   start_hosts
+  write_zoned_inventory
+  check_zoned_install
+  check_zone_and_schedule_changes
+  echo "ansible: $server passed in $SECONDS s"
+}
+
+upgrade_scenario() {
+  server=mariadb hosts="1 2 3 4"
+  old=$(echo "$tools"/old/*.deb)
+  start_hosts
+  write_inventory
   check_install
   check_bad_input
   check_upgrade
@@ -257,14 +361,36 @@ scenario() {
   echo "ansible: passed in $SECONDS s; $(grep -c ^reconnect "$logs/transfers.log") reconnects between transactions"
 }
 
+# scenario PART: runs in namespaces of its own.
+scenario() {
+  new=$(echo "$tools"/new/*.deb)
+  logs=$logs/$1
+  mkdir -p "$logs"
+  mount -t tmpfs -o mode=755 tmpfs "$work"
+  trap save_journals EXIT
+  if [ "$1" = upgrade ]; then upgrade_scenario; else zoned_scenario "$1"; fi
+}
+
+run_part() {
+  case $1 in
+    lint) lint; return ;;
+    mysql) tests/servers/mysql.sh get "$mysql" 8.4 ;;
+    mariadb) ;;
+    upgrade) build_transfers; build_previous_package ;;
+    *) fail "there is no part $1" ;;
+  esac
+  GZIP_LEVEL=1 BINARIES=$current DIST=$tools/new deploy/package/build.sh >/dev/null
+  isolate tests/deploy/ansible.sh scenario "$1"
+}
+
 if [ "${1:-}" = scenario ]; then
-  scenario
+  scenario "$2"
 elif [ "$(id -u)" != 0 ]; then
   fail "the test hosts are containers, which need root"
 else
   rm -rf "$logs" "$tools"/{old,new}
   mkdir -p "$logs" "$work"
-  install_tools
-  build_packages
-  isolate tests/deploy/ansible.sh scenario
+  install_ansible
+  [ $# -gt 0 ] || set -- lint upgrade mysql mariadb
+  for part in "$@"; do run_part "$part"; done
 fi

@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # Test hosts: containers that boot systemd and sshd on a copy-on-write view of this machine's file system. They
-# are on a bridge in the caller's network namespace, as 10.77.0.N. The caller sets $work, a private tmpfs.
+# are on a bridge in the caller's network namespace, as 10.77.0.N. The caller sets $work, a private tmpfs,
+# and $server, which is mariadb or mysql. All hosts share /mnt/shared.
 
 cgroup_roots() {
   local root
@@ -27,8 +28,32 @@ start_network() {
   ip address add 10.77.0.254/24 dev br0
   ip link set br0 up
   ssh-keygen -q -t ed25519 -N '' -f "$work/key"
-  mariadb-install-db --no-defaults --user=mysql --datadir="$work/mysql" --skip-test-db \
-    --innodb-log-file-size=16M >/dev/null
+}
+
+# create_data_directory: what the package of $server would create.
+create_data_directory() {
+  if [ "$server" = mysql ]; then
+    tests/servers/mysql.sh install "$mysql" "$work/mysql"
+    chown -R mysql: "$work/mysql"
+  else
+    mariadb-install-db --no-defaults --user=mysql --datadir="$work/mysql" --skip-test-db \
+      --innodb-log-file-size=16M >/dev/null
+  fi
+}
+
+# replace_mariadb ROOT: Debian has no MySQL package, so this lays out the server in $mysql as one would.
+replace_mariadb() {
+  rm -rf "$1"/usr/sbin/mariadbd "$1"/lib/systemd/system/{mariadb,mysql}* "$1"/etc/mysql "$1"/etc/init.d/mariadb
+  mkdir -p "$1"/{opt/mysql,etc/mysql/mysql.conf.d}
+  mount --bind -o ro "$mysql/root" "$1/opt/mysql"
+  ln -sf /opt/mysql/bin/mysqld "$1/usr/sbin/mysqld"
+  ln -sf /opt/mysql/bin/mysql "$1/usr/bin/mysql"
+  echo '!includedir /etc/mysql/mysql.conf.d/' >"$1/etc/mysql/my.cnf"
+  printf '%s\n' '[mysqld]' basedir=/opt/mysql datadir=/var/lib/mysql bind-address=127.0.0.1 \
+    secure-file-priv=NULL >"$1/etc/mysql/mysql.conf.d/mysqld.cnf"
+  printf '%s\n' '[Service]' User=mysql Type=forking RuntimeDirectory=mysqld PIDFile=/run/mysqld/pid \
+    'ExecStart=/usr/sbin/mysqld --daemonize --pid-file=/run/mysqld/pid' TimeoutSec=600 LimitNOFILE=10000 \
+    '[Install]' WantedBy=multi-user.target >"$1/lib/systemd/system/mysql.service"
 }
 
 # start_host N
@@ -40,6 +65,11 @@ start_host() {
   rm -rf "$root"/etc/systemd/system/* "$root"/var/lib/{mysql,shardwright} "$root"/etc/shardwright \
     "$root"/usr/sbin/policy-rc.d "$root"/etc/fstab "$root"/etc/rc?.d/*
   cp -a "$work/mysql" "$root/var/lib/mysql"
+  [ "$server" != mysql ] || replace_mariadb "$root"
+  mkdir -p "$work/shared" "$root/mnt/shared"
+  mount --bind "$work/shared" "$root/mnt/shared"
+  # It would run before every command that arrives over SSH.
+  rm -f "$root/root/.bashrc"
   systemd-id128 new >"$root/etc/machine-id"
   install -m 644 "$work/key.pub" "$root/etc/ssh/authorized_keys"
   printf '%s\n' 'AuthorizedKeysFile /etc/ssh/authorized_keys' 'UsePAM no' \

@@ -7,6 +7,7 @@ use crate::harness::cluster::{Cluster, connect};
 use crate::harness::ports::free_port;
 use crate::harness::temp_dir::TestDir;
 use crate::operation::admin_api::get;
+use crate::operation::shardctl::json;
 use mysql_async::prelude::Queryable;
 use std::process::Command;
 
@@ -22,7 +23,7 @@ async fn drive(name: &str, options: &[&str]) -> Cluster {
     let create = format!("CREATE DATABASE {name}");
     c.query_drop(create).await.unwrap();
     c.query_drop(&rules).await.unwrap();
-    run_driver(&cluster, name);
+    run_driver(&cluster, name, &[]);
     let words = rules.split_whitespace();
     let tables = Vec::from_iter(words.filter(|w| w.starts_with(&format!("{name}."))));
     assert!(tables.len() >= 3, "{tables:?}");
@@ -32,13 +33,15 @@ async fn drive(name: &str, options: &[&str]) -> Cluster {
     cluster
 }
 
-fn run_driver(cluster: &Cluster, name: &str) {
+/// Runs a driver with the environment variables `flags` set.
+fn run_driver(cluster: &Cluster, name: &str, flags: &[&str]) {
     let installed = std::env::var("SHARDWRIGHT_APPLICATIONS");
     let installed = installed.expect("run make soak PARTS=applications");
     let work = TestDir::new(name);
     let out = Command::new("python3")
         .arg(format!("{DRIVERS}/{name}/driver.py"))
         .envs([("PYTHONPATH", DRIVERS), ("APPLICATIONS", &installed)])
+        .envs(flags.iter().map(|flag| (flag, "1")))
         .env("WORK", work.as_os_str())
         .env("PORT", cluster.port.to_string())
         .env("HTTP_PORT", free_port().to_string())
@@ -70,9 +73,40 @@ async fn assert_spread(cluster: &Cluster, table: &str) {
     assert_eq!(total, count(cluster.port).await, "{table}");
 }
 
-/// Runs an application, which may hide failed statements from its driver.
 async fn runs_without_refusals(name: &str, options: &[&str]) {
     let cluster = drive(name, options).await;
+    assert_no_refusals(&cluster);
+    cluster.stop();
+}
+
+/// Installs an application on one shard to get advice for `tables`, and then in a new cluster with the rules.
+async fn runs_with_advised_rules(name: &str, tables: &[&str], options: &[&str]) {
+    let create = format!("CREATE DATABASE {name} CHARACTER SET utf8");
+    let trial = Cluster::start(&format!("{name}-trial"), 1, &[]);
+    connect(trial.port).await.query_drop(&create).await.unwrap();
+    run_driver(&trial, name, &["INSTALL_ONLY"]);
+    let advice = json(&trial, &["advise", name, "--tables", &tables.join(",")]);
+    trial.stop();
+    let rules = advice["rules_file"].as_str().unwrap();
+    assert!(
+        rules.contains("Obstacles: none") && !rules.contains("NOT ENFORCED"),
+        "{rules}"
+    );
+    println!("{rules}");
+    let cluster = Cluster::start(name, SHARDS, options);
+    let mut c = connect(cluster.port).await;
+    c.query_drop(&create).await.unwrap();
+    c.query_drop(rules).await.unwrap();
+    run_driver(&cluster, name, &[]);
+    for table in tables {
+        assert_spread(&cluster, &format!("{name}.{table}")).await;
+    }
+    assert_no_refusals(&cluster);
+    cluster.stop();
+}
+
+/// An application may hide failed statements from its driver.
+fn assert_no_refusals(cluster: &Cluster) {
     let metrics = get(cluster.admin, "/metrics");
     let is_counter = |line: &&str| line.starts_with("shardwright_statements_refused_total");
     // A single server also reports mistakes, such as the duplicate names.
@@ -82,7 +116,6 @@ async fn runs_without_refusals(name: &str, options: &[&str]) {
         !counters.is_empty() && counters.iter().all(|line| line.ends_with(" 0")),
         "{counters:#?}"
     );
-    cluster.stop();
 }
 
 #[tokio::test]
@@ -113,7 +146,7 @@ async fn django_auth_installs_and_works_on_postgresql() {
         {
             c.query_drop(crate::postgres::placed(sql)).await.unwrap();
         }
-        run_driver(&cluster, "django");
+        run_driver(&cluster, "django", &[]);
         c.query_drop("USE django").await.unwrap();
         crate::postgres::assert_default_is_postgres(&mut c).await;
         cluster.stop();
@@ -123,6 +156,27 @@ async fn django_auth_installs_and_works_on_postgresql() {
 #[tokio::test]
 async fn spring_batch_runs_jobs_on_shards_with_replicas() {
     runs_without_refusals("spring_batch", &["--replicas", "1"]).await;
+}
+
+const FLOWABLE_HISTORY: [&str; 3] = ["ACT_HI_PROCINST", "ACT_HI_ACTINST", "ACT_HI_VARINST"];
+
+#[tokio::test]
+async fn flowable_works_with_advised_rules_on_mariadb() {
+    runs_with_advised_rules("flowable", &FLOWABLE_HISTORY, &["--replicas", "1"]).await;
+}
+
+#[tokio::test]
+async fn flowable_works_with_advised_rules_on_mysql() {
+    let mysql = std::env::var("SHARDWRIGHT_MYSQL").expect("run make soak PARTS=applications");
+    let server = format!("{mysql}/root/bin/mysqld");
+    let options = ["--server", &server, "--replicas", "1"];
+    runs_with_advised_rules("flowable", &FLOWABLE_HISTORY, &options).await;
+}
+
+#[tokio::test]
+async fn keystone_works_with_advised_rules() {
+    let tables = ["assignment", "revocation_event"];
+    runs_with_advised_rules("keystone", &tables, &["--replicas", "1"]).await;
 }
 
 /// These tools also try statements for a single server, and continue when they are refused.

@@ -1,6 +1,7 @@
 //! High availability: replicas, failover, switchover and self-healing, on real servers.
 
 pub mod background_load;
+mod change_stream;
 pub mod deployment;
 mod disk;
 pub mod failover;

@@ -7,6 +7,7 @@ mod corpora;
 mod diagnosis;
 mod dump;
 mod everyday_keys;
+mod everyday_problems;
 mod external_servers;
 mod failover;
 mod faults;
@@ -16,6 +17,7 @@ mod index_ddl;
 mod json;
 mod locks;
 mod lost_locks;
+mod management_account;
 mod metadata_locks;
 mod migrations;
 mod name_case;
@@ -23,6 +25,7 @@ mod parameters;
 mod partitions;
 mod postgres;
 mod privileges;
+mod quickstart;
 mod recovery;
 mod resharding;
 mod rotation;
@@ -30,11 +33,13 @@ mod server_options;
 mod shutdown;
 mod smoke;
 mod staged_writes;
+mod stored_objects;
 mod user_variables;
 mod verification;
 
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::{ProxyProcess, Server};
+use crate::harness::management_account::{TRUST_CREATORS, grant};
 use crate::harness::ports::free_port;
 use crate::query::compare::Pair;
 use crate::security::logins::{PASSWORD, users};
@@ -59,7 +64,7 @@ impl MySql {
         let mut c = connect(server.port).await;
         let user = format!("'sw'@'%' IDENTIFIED WITH caching_sha2_password BY '{SHARD_PASSWORD}'");
         c.query_drop(format!("CREATE USER {user}")).await.unwrap();
-        c.query_drop("GRANT ALL ON *.* TO 'sw'@'%' WITH GRANT OPTION")
+        c.query_drop(grant(Some(&installation()), "sw"))
             .await
             .unwrap();
         // MySQL disables `local_infile` by default, and one scenario loads a file.
@@ -76,13 +81,13 @@ impl MySql {
     }
 
     fn run(data: PathBuf, port: u16, options: &[&str]) -> MySql {
-        let root = std::env::var_os("SHARDWRIGHT_MYSQL").map(PathBuf::from);
-        let root = root.expect("SHARDWRIGHT_MYSQL must name the directory of a MySQL server");
+        let root = installation();
         let out = Command::new("tests/servers/mysql.sh")
             .current_dir(env!("CARGO_MANIFEST_DIR"))
             .arg("start")
             .args([&root, &data])
             .arg(port.to_string())
+            .arg(TRUST_CREATORS)
             .args(options)
             .output()
             .unwrap();
@@ -107,6 +112,12 @@ impl Drop for MySql {
             std::thread::sleep(Duration::from_millis(20));
         }
     }
+}
+
+/// Returns the directory of the MySQL version under test.
+fn installation() -> PathBuf {
+    let root = std::env::var_os("SHARDWRIGHT_MYSQL").map(PathBuf::from);
+    root.expect("SHARDWRIGHT_MYSQL must name the directory of a MySQL server")
 }
 
 const SHARD_PASSWORD: &str = "shard-pw";

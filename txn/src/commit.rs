@@ -161,6 +161,11 @@ impl Commit {
         !self.provisional.is_empty()
     }
 
+    /// Returns the participants that have, or may have, committed provisionally.
+    pub fn provisional(&self) -> &[ShardId] {
+        &self.provisional
+    }
+
     /// Returns true if the current step needs a permit of the [commit gate](crate::commit_gate), which is
     /// then held until the verdict: a consistent snapshot must not see the changes of only some shards.
     pub fn needs_gate(&self) -> bool {

@@ -4,6 +4,7 @@
 //! A [`CutCoordinator`] holds the [commit gate](crate::commit_gate) of every proxy, lets its readers take
 //! snapshots or read binlog positions, and checks that no in-doubt transaction was partly visible meanwhile.
 
+mod commit_lock;
 mod connections;
 mod coordinator;
 mod error;
@@ -11,6 +12,8 @@ mod in_doubt;
 mod membership;
 mod positions;
 
+pub use commit_lock::CommitLock;
+pub use connections::primary;
 pub use coordinator::{CutCoordinator, CutScope, CutWindow};
 pub use error::CutError;
 pub use membership::ProxyMembership;

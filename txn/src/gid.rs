@@ -2,6 +2,7 @@
 
 use catalog::ShardId;
 use hex::FromHex;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -35,6 +36,11 @@ impl Gid {
     /// Returns a lower bound for the ids created after the Unix time `since_epoch`.
     pub(crate) fn first_after(since_epoch: Duration) -> Self {
         Self::new(since_epoch, ShardId(0), [0; 6])
+    }
+
+    /// Builds an id from its binary form.
+    pub fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(bytes)
     }
 
     /// Returns the id in binary form.
@@ -73,6 +79,19 @@ impl std::fmt::Debug for Gid {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a transaction id must be 32 hexadecimal digits")]
 pub struct ParseGidError;
+
+impl Serialize for Gid {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Gid {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        text.parse().map_err(serde::de::Error::custom)
+    }
+}
 
 impl FromStr for Gid {
     type Err = ParseGidError;

@@ -27,6 +27,7 @@ pub mod orphans;
 pub mod recovery_service;
 pub mod restricted_tables;
 pub mod undo;
+pub mod write_gate;
 mod xid;
 
 pub use config::TransactionConfig;

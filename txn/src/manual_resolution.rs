@@ -11,6 +11,7 @@ use crate::recovery_service::force_decision;
 use crate::undo::recovery::resolve;
 use errors::TransactionError;
 use shard::Decision;
+use shard::commands::stream_markers::StreamMarker;
 
 /// A validated request to resolve a transaction manually.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,9 +157,14 @@ impl Resolution {
                 }
             }
         }
+        // The change stream would wait for a decision to commit that never comes.
+        let is_kept = self.decision == Decision::Committed
+            && contradiction(&coordinator, self.decision).is_some()
+            && servers.catalog.is_streaming();
+        let marker = is_kept.then_some(StreamMarker::Keep(self.gid.bytes()));
         let mut ended = 0;
         for branch in &self.branches {
-            let done = resolve_branch(servers, branch, self.decision).await;
+            let done = resolve_branch(servers, branch, self.decision, marker).await;
             let shard = servers.catalog.shard_name(branch.xid.shard);
             match done {
                 Ok(true) => ended += 1,
@@ -178,6 +184,7 @@ async fn resolve_branch(
     servers: &mut ShardConnections<'_>,
     branch: &InDoubtBranch,
     decision: Decision,
+    marker: Option<StreamMarker>,
 ) -> Result<bool, String> {
     let xid = branch.xid;
     match &branch.state {
@@ -188,7 +195,7 @@ async fn resolve_branch(
         }
         BranchState::Provisional { .. } => {
             let login = servers.privileged_login(xid.shard)?;
-            let done = resolve(&login, xid.gid, decision).await;
+            let done = resolve(&login, xid.gid, decision, marker).await;
             done.map_err(|e| e.to_string())?.map(|()| true)
         }
     }

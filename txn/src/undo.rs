@@ -21,7 +21,6 @@ pub mod driver;
 mod entry;
 mod existing_triggers;
 mod foreign_key_locks;
-mod generated_columns;
 mod global_row_lock;
 mod key_overlap;
 mod lock_bypass;

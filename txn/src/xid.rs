@@ -24,6 +24,20 @@ impl std::fmt::Display for Xid {
 }
 
 impl Xid {
+    /// Parses a binlog's `X'gtrid',X'bqual',formatID`. Returns `None` for another application's branch.
+    pub fn from_binlog(text: &[u8]) -> Option<Self> {
+        let parts = Vec::from_iter(str::from_utf8(text).ok()?.split('\''));
+        let [_, gid, _, shard, format] = parts[..] else {
+            return None;
+        };
+        let data = String::from_utf8(hex::decode([gid, shard].concat()).ok()?).ok()?;
+        Self::read(
+            format.strip_prefix(',')?,
+            &(gid.len() / 2).to_string(),
+            &data,
+        )
+    }
+
     /// Parses a row of XA RECOVER: `formatID`, `gtrid_length` and `data`. Returns `None` for another
     /// application's branch.
     pub fn read(format: &str, gid_length: &str, data: &str) -> Option<Self> {
@@ -52,6 +66,9 @@ mod tests {
         let xid = Xid { gid, shard };
         assert_eq!(xid.to_string(), format!("'{gid}','12',{format}"));
         assert_eq!(Xid::read(&format, "32", &data), Some(xid));
+        let logged = format!("X'{}',X'3132',{format}", hex::encode(gid.to_string()));
+        assert_eq!(Xid::from_binlog(logged.as_bytes()), Some(xid));
+        assert_eq!(Xid::from_binlog(b"X'61',X'',1"), None);
         assert_eq!(Xid::read("1", "32", &data), None);
         assert_eq!(Xid::read(&format, "31", &data), None);
         assert_eq!(Xid::read(&format, "32", "tëxt"), None);

@@ -1,8 +1,13 @@
 //! `shardctl advise`: chooses sharding rules for a database, or takes those of a rules file, and reports
 //! their consequences. This module does the I/O; its submodules are pure.
 
+mod choice;
 mod chooser;
+mod evidence;
+mod key_sample;
+mod naming;
 mod proposal;
+mod related_tables;
 mod report;
 mod schema_graph;
 mod workload;
@@ -12,29 +17,30 @@ use crate::connection::{PROBE_TIMEOUT, connect};
 use crate::refusal::refused;
 use crate::reshard::rules_file::{self, RulesFile};
 use crate::reshard::{ReshardParams, ReshardPlan};
-use admin_types::advice::{AdviceRequest, AdvisedIndex, AdvisedRule, ShardingAdvice};
+use admin_types::advice::{
+    ADVICE_DIGESTS_MAX, AdviceRequest, AdvisedIndex, AdvisedRule, RecordedDigest, ShardingAdvice,
+};
 use admin_types::reshard::ReshardOperation;
 use catalog::global_index::is_index_table;
 use catalog::{Catalog, Placement, ShardId, Table, TableName};
+use chooser::Cascades;
 use meta_client::MetaError;
 use peers::call::DigestsRequest;
-use proposal::{ColocationCandidate, RuleProposal};
+use proposal::RuleProposal;
 use schema::foreign_key::declared_rule;
 use schema::hypothetical::with_built_indexes;
 use schema::size::database_sizes;
 use schema_graph::SchemaGraph;
 use shard::ServerConn;
-use stats::DigestOrder;
+use stats::{DISPLAY_BYTES_MAX, DigestOrder};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
-use workload::{RecordedDigest, Workload};
+use workload::Workload;
 
-/// Number of digests that are read from the proxies, the most frequent first.
-const DIGESTS_MAX: usize = 2_000;
-/// Total time for checking which foreign keys are colocated.
-const SAMPLING_TIME: Duration = Duration::from_secs(20);
+/// Time for sampling the sharding keys, and again for sampling the foreign keys.
+const SAMPLING_TIME: Duration = Duration::from_secs(10);
 
 /// The advice for a database, or why there is none.
 pub(crate) type AdviceResult = Result<ShardingAdvice, MetaError>;
@@ -44,23 +50,34 @@ type Sizes = BTreeMap<String, (u64, u64)>;
 /// Returns sharding rules for a database with their consequences. Changes nothing.
 pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceResult {
     let catalog = cluster.catalog();
-    let database = request.database;
+    let database = request.database.clone();
     if base_tables(&catalog, &database).next().is_none() {
         return Err(refused(format!(
             "the catalog has no table in the database {database}: create its tables through a proxy, or run \
              shardctl database import {database} --from SERVER"
         )));
     }
+    check_named_tables(&catalog, &request)?;
     let mut advice = ShardingAdvice {
         database: database.clone(),
         ..ShardingAdvice::default()
     };
     let sizes = read_sizes(cluster, &catalog, &database).await?;
-    let digests = read_digests(cluster, &mut advice.notes).await;
+    let has_log = request.digests.is_some();
+    let digests = match request.digests.clone() {
+        Some(digests) => digests,
+        None => read_digests(cluster, &mut advice.notes).await,
+    };
     let known = catalog.clone();
     let flavor = cluster.flavor();
     let name = database.clone();
     let workload = Arc::new(compute(move || Workload::of(&known, flavor, &name, digests)).await?);
+    if has_log && workload.executions() == 0 {
+        return Err(refused(format!(
+            "the log has no statement that uses a table of the database {database}: record it while the \
+             application runs"
+        )));
+    }
     let file = match &request.rules_file {
         Some(text) => {
             let file = rules_file::parse(cluster, &database, text)?;
@@ -68,7 +85,7 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
             file
         }
         None => {
-            propose(cluster, &catalog, &sizes, &workload, &mut advice).await?;
+            propose(cluster, &catalog, &request, &sizes, &workload, &mut advice).await?;
             // What is evaluated is exactly what the user gets.
             rules_file::parse(cluster, &database, &report::rules_file(&advice))?
         }
@@ -89,6 +106,19 @@ pub(crate) async fn advise(cluster: &Cluster, request: AdviceRequest) -> AdviceR
     advice.workload = compute(move || workload.forecast(&later)).await?;
     advice.rules_file = report::rules_file(&advice);
     Ok(advice)
+}
+
+fn check_named_tables(catalog: &Catalog, request: &AdviceRequest) -> Result<(), MetaError> {
+    let database = &request.database;
+    let is_unknown = |name: &&str| base_tables(catalog, database).all(|t| t.name.table != **name);
+    let unknown = Vec::from_iter(request.tables.iter().map(String::as_str).filter(is_unknown));
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "the database {database} has no table {}: see shardctl table list",
+        unknown.join(", ")
+    )))
 }
 
 /// Runs the planner off this thread, which also serves health checks.
@@ -138,47 +168,84 @@ fn rules_of(file: &RulesFile) -> Vec<AdvisedRule> {
 async fn propose(
     cluster: &Cluster,
     catalog: &Arc<Catalog>,
+    request: &AdviceRequest,
     sizes: &Sizes,
     workload: &Arc<Workload>,
     advice: &mut ShardingAdvice,
 ) -> Result<(), MetaError> {
     let rows = |t: &Arc<Table>| (t.clone(), sizes.get(&t.name.table).map_or(0, |size| size.0));
     let sized: Vec<_> = base_tables(catalog, &advice.database).map(rows).collect();
+    let evidence = evidence::weigh(&sized, workload, &request.tables);
+    if evidence
+        .iter()
+        .all(|e| e.motive.is_none() && e.table.sharding().is_none())
+    {
+        let alternative = if request.digests.is_some() {
+            "record the log for longer, since it has too few writes"
+        } else {
+            "pass a query log of production with --log"
+        };
+        return Err(refused(format!(
+            "no table of the database {} is large or written often, so nothing shows which to shard: name \
+             the tables that will grow with --tables, or {alternative}",
+            request.database
+        )));
+    }
+    let mut graph = compute(move || SchemaGraph::of(&evidence)).await?;
+    let until = Instant::now() + SAMPLING_TIME;
+    for node in graph.tables.iter_mut().filter(|node| node.motive.is_some()) {
+        if let Some(query) = key_sample::query(node) {
+            let counts = sample(cluster, &[&node.table.name], &query, until).await;
+            key_sample::remove_unused_keys(node, &counts.unwrap_or_default());
+        }
+    }
+    let cascades = if request.drop_cascades {
+        Cascades::MayDrop
+    } else {
+        Cascades::Keep
+    };
     let known = catalog.clone();
     let workload = workload.clone();
     let choose = move || {
-        let graph = SchemaGraph::of(&sized);
-        let choices = chooser::choose(&known, &graph, &workload);
+        let choices = chooser::choose(&known, &graph, &workload, cascades);
         RuleProposal::new(&known, graph, choices)
     };
     let proposal = compute(choose).await?;
     let mut colocated = BTreeSet::new();
     let until = Instant::now() + SAMPLING_TIME;
     for candidate in proposal.colocation_candidates() {
-        if let Ok(Some(true)) = timeout_at(until, is_colocated(cluster, catalog, &candidate)).await
-        {
+        let tables = [&candidate.child, &candidate.key.table];
+        let result = sample(cluster, &tables, &candidate.sample_query(), until).await;
+        if result == Some(vec![1]) {
             colocated.insert((candidate.child, candidate.key.name));
         }
     }
-    proposal.describe(&colocated, advice);
+    proposal.describe(&colocated, cascades, advice);
     Ok(())
 }
 
-/// Tells whether a sample of a table's rows have the sharding keys of their parent rows; `None` if no server
-/// can tell.
-async fn is_colocated(
+/// Runs a query for one row of integers; `None` if no server has all `tables` and responds in time.
+async fn sample(
     cluster: &Cluster,
-    catalog: &Catalog,
-    of: &ColocationCandidate,
-) -> Option<bool> {
-    let server = |name: &TableName| match catalog.tables.get(name)?.placement {
+    tables: &[&TableName],
+    query: &str,
+    until: Instant,
+) -> Option<Vec<u64>> {
+    let catalog = cluster.catalog();
+    let server_of = |name: &TableName| match catalog.tables.get(name)?.placement {
         Placement::Single(server) => Some(server),
         _ => None,
     };
-    let both = server(&of.child).filter(|s| server(&of.key.table) == Some(*s))?;
-    let mut conn = connect_to(cluster, catalog, both).await.ok()?;
-    let rows = conn.run(&of.sample_query()).await.ok()?.text_rows().ok()?;
-    Some(rows.first()?.first()? == "1")
+    let server = server_of(tables.first()?)?;
+    if tables.iter().any(|table| server_of(table) != Some(server)) {
+        return None;
+    }
+    let read = async {
+        let mut conn = connect_to(cluster, &catalog, server).await.ok()?;
+        conn.run(query).await.ok()?.text_rows().ok()
+    };
+    let rows = timeout_at(until, read).await.ok()??;
+    rows.first()?.iter().map(|text| text.parse().ok()).collect()
 }
 
 async fn connect_to(
@@ -241,7 +308,7 @@ async fn read_sizes(
 async fn read_digests(cluster: &Cluster, notes: &mut Vec<String>) -> Vec<RecordedDigest> {
     let request = DigestsRequest {
         order: DigestOrder::Count,
-        limit: DIGESTS_MAX,
+        limit: ADVICE_DIGESTS_MAX,
         only: None,
     };
     let list = cluster.proxies.digests(request).await;
@@ -259,6 +326,7 @@ async fn read_digests(cluster: &Cluster, notes: &mut Vec<String>) -> Vec<Recorde
             .count
             .saturating_sub(digest.stats.totals.errors),
         database: digest.database,
+        is_truncated: digest.text.len() > DISPLAY_BYTES_MAX,
         text: digest.text,
     };
     list.digests.into_iter().map(recorded).collect()

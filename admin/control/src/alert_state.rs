@@ -34,11 +34,13 @@ struct TrackedAlert {
 struct AlertBoard {
     tracked: BTreeMap<(&'static str, String), TrackedAlert>,
     history: VecDeque<AlertEvent>,
+    evaluated_ms: u64,
 }
 
 impl AlertBoard {
     /// Records the conditions of one evaluation and returns the alerts that fired or resolved.
     fn update(&mut self, conditions: Vec<AlertCondition>, now_ms: u64) -> Vec<AlertEvent> {
+        self.evaluated_ms = now_ms;
         let mut events = Vec::new();
         let mut before = std::mem::take(&mut self.tracked);
         for condition in conditions {
@@ -110,6 +112,11 @@ impl Alerts {
     /// Returns the firing alerts and the alert history.
     pub fn view(&self) -> AlertView {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).view()
+    }
+
+    pub(crate) fn evaluated_ms(&self) -> u64 {
+        let board = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        board.evaluated_ms
     }
 
     pub(crate) fn update(&self, conditions: Vec<AlertCondition>, now_ms: u64) -> Vec<AlertEvent> {

@@ -50,7 +50,8 @@ async fn evaluate(cluster: &Arc<Cluster>, config: &AlertsConfig, receivers: &[Re
         let interval_s = (config.pending_period_s.get() / 3).clamp(1, 10);
         tokio::time::sleep(Duration::from_secs(interval_s)).await;
         let now_ms = now_ms();
-        let conditions = evaluator.evaluate_conditions(cluster, config, now_ms).await;
+        let conditions = evaluator.evaluate_conditions(cluster, config, now_ms);
+        let (conditions, ()) = tokio::join!(conditions, cluster.proxies.fetch_inspection());
         let events = cluster.alerts.update(conditions, now_ms);
         for event in events.iter().filter(|e| e.until_ms.is_none()) {
             tracing::warn!(

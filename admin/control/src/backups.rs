@@ -91,7 +91,7 @@ pub(crate) async fn problems(
     let check = |(name, what, last_ms, limit_s): (_, _, Option<u64>, u64)| {
         let state = match last_ms.map(|ms| now_ms.saturating_sub(ms) / 1_000) {
             Some(age_s) if limit_s > 0 && age_s > limit_s => {
-                format!("the last {what} is {age_s} s old")
+                format!("the last {what} is {} old", stats::formatting::span(age_s))
             }
             None if limit_s > 0 && catalog.backups.running_backup().is_none() => {
                 format!("there is no {what}")

@@ -54,6 +54,10 @@ pub struct Cluster {
     pub incarnation: jobs::IncarnationSource,
     /// Firing alerts and their history.
     pub alerts: Alerts,
+    /// The recent status of primaries and replicas.
+    pub status: crate::StatusBoard,
+    /// The recent status of the change stream; `None` while it is off.
+    pub stream_status: tokio::sync::watch::Sender<Option<admin_types::stream::StreamView>>,
     /// Number of differences found by the last schema drift check.
     pub schema_drift: AtomicU64,
     /// Cached table sizes, filled on demand.

@@ -2,8 +2,10 @@
 //! submits it, and returns once the proxies have applied the change.
 
 mod new_server;
+mod stream_commands;
 
 use crate::advisor::{self, AdviceResult};
+use crate::external_servers::drop_shadow_database;
 use crate::global_indexes::{self, VerifyResult};
 use crate::import::{self, DatabaseImportParams, ImportParams};
 use crate::lock_waits::LockListCache;
@@ -14,28 +16,33 @@ use crate::table_refresh::{self, RefreshParams};
 use crate::transaction_mode::changes_with_replica;
 use crate::transactions::{self, ResolveParams};
 use crate::{
-    Cluster, ShardConfig, administrators, backups, inspection, instances, job_control, probe,
-    reshard,
+    Cluster, ConfiguredAccounts, administrators, backups, inspection, instances, job_control,
+    probe, reshard,
 };
 use admin_types::advice::AdviceRequest;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
+use admin_types::instance_status::InstanceStatus;
 use admin_types::report::Report;
 use admin_types::reshard::{LimitChange, ReshardOperation, TableRule};
 use admin_types::sequence::uses_sequence;
 use admin_types::session::SessionList;
+use admin_types::statistics::HotKeyList;
 use admin_types::statistics::LockList;
 use admin_types::transaction::{TransactionList, TransactionView};
+use catalog::administrator::AccessRole;
 use catalog::index_job::IndexCommand;
-use catalog::reshard::{Goal, ReshardLimits, ReshardStep};
+use catalog::reshard::{Goal, ReshardStep};
 use catalog::{
     Change, ChangeResult, Command, Fence, JobId, PendingRule, Proposal, Rejected, TableName,
 };
 use meta_client::clock::now_ms;
 use meta_client::{BoxFuture, MetaError, MetaService};
 use rebalance::preflight::direct_sessions::direct_sessions_of_job;
+use rebalance::preflight::external_server::check_cutover_privileges;
 use schema::rule;
 use schema::size::TableSizes;
 use sql::shard_by::Rule;
+use stats::history::TimeRange;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,16 +96,14 @@ fn put_server(name: String, host: String, port: u16, is_external: bool) -> Chang
 }
 
 impl Controller {
-    /// Starts the tasks that access shards; their connections stay on this thread. `new_shards` is the
-    /// account for shards that `accounts` does not list. `drift_check` is the interval of the schema drift
-    /// check; if it is zero, only inspections check for drift.
+    /// Starts the tasks that access shards; their connections stay on this thread. `drift_check` is the
+    /// interval of the schema drift check; if it is zero, only inspections check for drift.
     pub fn start(
         cluster: Arc<Cluster>,
-        accounts: Vec<ShardConfig>,
-        new_shards: Option<ShardConfig>,
+        accounts: ConfiguredAccounts,
         drift_check: Duration,
     ) -> Self {
-        let tasks = ShardTasks::start(cluster.clone(), accounts, new_shards, drift_check);
+        let tasks = ShardTasks::start(cluster.clone(), accounts, drift_check);
         Self {
             cluster,
             tasks,
@@ -121,6 +126,21 @@ impl Controller {
         &self.cluster.proxies
     }
 
+    /// Lists the busiest sharding keys. Their values need the role admin, or `slow_log.values`.
+    pub async fn hot_keys(&self, range: TimeRange, role: AccessRole) -> HotKeyList {
+        let replies = self.proxies().0.call_all(range).await;
+        let mut counts = stats::top_keys::TableKeys::default();
+        let results = replies.per_proxy.iter().flat_map(|reply| &reply.result);
+        results.for_each(|keys| counts.merge(keys));
+        counts.evict();
+        let is_public = matches!(self.cluster.proxy.literals(), sampling::Literals::Shown);
+        let shows_values = is_public || role == AccessRole::Admin;
+        HotKeyList {
+            keys: crate::reshard::hot_keys::list(&self.cluster.catalog(), &counts, shows_values),
+            unreachable: crate::proxies::unreachable_proxies(&replies),
+        }
+    }
+
     /// Inspects the whole cluster and returns a health report.
     pub fn inspect(&self) -> BoxFuture<Report> {
         self.tasks.run(
@@ -136,11 +156,22 @@ impl Controller {
         for statement in list
             .sessions
             .iter_mut()
-            .filter_map(|s| s.statement.as_mut())
+            .flat_map(|s| s.statement.iter_mut().chain(&mut s.last_statement))
         {
             *statement = literals.display(statement);
         }
         list
+    }
+
+    /// Reads the status of all primaries and replicas.
+    pub fn instance_status(&self) -> BoxFuture<Vec<InstanceStatus>> {
+        let work = async |cluster: &Cluster| crate::instance_status::current(cluster).await;
+        self.tasks.spawn(work, |_| Vec::new())
+    }
+
+    /// The earlier readings of that status.
+    pub fn status_board(&self) -> &crate::StatusBoard {
+        &self.cluster.status
     }
 
     /// Lists the current lock waits of all primaries.
@@ -180,6 +211,12 @@ impl Controller {
     /// Chooses sharding rules for a database, or evaluates a rules file.
     pub fn advise(&self, mut request: AdviceRequest) -> BoxFuture<AdviceResult> {
         request.database = self.normalize_name(&request.database);
+        for table in &mut request.tables {
+            *table = self.normalize_name(table);
+        }
+        for digest in request.digests.iter_mut().flatten() {
+            digest.database = self.normalize_name(&digest.database);
+        }
         let work = async move |cluster: &Cluster| advisor::advise(cluster, request).await;
         self.tasks.spawn(work, unavailable)
     }
@@ -231,11 +268,18 @@ impl Controller {
             if goal == Goal::RolledBack {
                 self.check_rollback_window(job).await?;
             }
+            if matches!(goal, Goal::CutOver | Goal::RolledBack) {
+                self.check_privileges(JobId(job)).await?;
+            }
             if goal == Goal::CutOver {
                 warnings = self.direct_sessions(JobId(job)).await;
             }
         }
         let (answer, mut notes) = match command {
+            AdminCommand::EnableStream(_) | AdminCommand::DisableStream {} => {
+                self.check_epoch(expected_epoch)?;
+                self.switch_stream(submission, command).await?
+            }
             AdminCommand::ImportTable { .. }
             | AdminCommand::ImportDatabase { .. }
             | AdminCommand::RefreshTable { .. }
@@ -246,8 +290,8 @@ impl Controller {
             }
             AdminCommand::SetReshardGoal {
                 job,
-                goal: goal @ Goal::CutOver,
-            } if dry_run => {
+                goal: goal @ (Goal::CutOver | Goal::RolledBack),
+            } if dry_run && (goal == Goal::CutOver || self.is_migration(JobId(job))) => {
                 let step = reshard_step(job, ReshardStep::SetGoal(goal));
                 let answer = self.simulate(submission, step).await?;
                 let work = async move |cluster: &Cluster| {
@@ -283,6 +327,22 @@ impl Controller {
             result: answer,
             notes,
         })
+    }
+
+    fn is_migration(&self, job: JobId) -> bool {
+        let catalog = self.cluster.catalog();
+        let known = catalog.reshards.get(&job);
+        known.is_some_and(|reshard| catalog.is_migration(&reshard.spec.tables))
+    }
+
+    /// Refuses a cutover or rollback for which an external server lacks privileges.
+    fn check_privileges(&self, job: JobId) -> BoxFuture<Result<(), MetaError>> {
+        let work = async move |cluster: &Cluster| {
+            let checked =
+                check_cutover_privileges(cluster.meta.clone(), cluster.shards.clone(), job);
+            checked.await.map_err(refused)
+        };
+        self.tasks.spawn(work, unavailable)
     }
 
     /// Returns warnings about the clients that use a resharding job's servers without a proxy.
@@ -399,7 +459,7 @@ impl Controller {
                     operation,
                     external,
                     auto,
-                    limits: limits.apply_to(&ReshardLimits::default()),
+                    limits,
                     who: who.to_string(),
                     dry_run,
                     expected_epoch,
@@ -422,9 +482,19 @@ impl Controller {
         let tables = external.flat_map(|g| catalog.tables_only_on(g.id));
         let notes =
             tables.map(|t| format!("{} stays on {name} and is removed from the catalog", t.name));
-        let notes = notes.collect();
+        let mut notes = Vec::from_iter(notes);
+        let handle = self
+            .cluster
+            .shards
+            .shard_or_external(&name)
+            .filter(|_| !submission.dry_run);
         let change = Change::Catalog(Command::RemoveExternalServer { name });
-        Ok((self.apply(submission, change).await?, notes))
+        let result = self.apply(submission, change).await?;
+        if let Some(handle) = handle {
+            let work = async move |_: &Cluster| drop_shadow_database(&handle.login).await;
+            notes.extend(self.tasks.spawn(work, Some).await);
+        }
+        Ok((result, notes))
     }
 
     /// Waits for the proxies to apply a committed change. Returns a note about those that have not; they
@@ -546,11 +616,6 @@ impl Controller {
             let prepared = self.tasks.prepare(name, host, *port).await;
             prepared.map_err(refused)?;
             return Ok(answer);
-        }
-        if let Change::Catalog(put @ Command::PutExternalServer { name, host, port }) = &change {
-            catalog.apply(put)?;
-            let claimed = self.tasks.claim(name, host, *port).await;
-            claimed.map_err(refused)?;
         }
         let submitted = self.meta().submit(who, change.clone(), expected_epoch);
         let result = submitted.await?;
@@ -692,6 +757,9 @@ async fn start_reshard(
     match params.operation.clone() {
         ReshardOperation::RulesFile { database, text } => {
             reshard::rules_file::start(cluster, &database, &text, params).await
+        }
+        ReshardOperation::Leave { database, server } => {
+            reshard::leaving::leave(cluster, &database, &server, params).await
         }
         _ => reshard::start(cluster, params).await,
     }

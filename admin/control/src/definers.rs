@@ -3,7 +3,7 @@
 
 use crate::Cluster;
 use crate::grants::databases;
-use catalog::{Capability, Catalog};
+use catalog::{Capability, Catalog, GrantLevel};
 use errors::number::{
     ER_ACCESS_DENIED_ERROR, ER_DBACCESS_DENIED_ERROR, ER_SPECIFIC_ACCESS_DENIED_ERROR,
     ER_TABLEACCESS_DENIED_ERROR,
@@ -34,8 +34,20 @@ impl DefinerSync {
         let done = &self.catalog;
         self.address == primary.address()
             && (done.epoch == catalog.epoch
-                || done.users == catalog.users && databases(done) == databases(catalog))
+                || done.users == catalog.users
+                    && databases(done) == databases(catalog)
+                    && !has_changed_objects(done, catalog))
     }
+}
+
+/// Returns true if a server may now accept a grant on a column that it did not have before.
+fn has_changed_objects(before: &Catalog, now: &Catalog) -> bool {
+    let has_changed = |level: GrantLevel| match level {
+        GrantLevel::Column(table, _) => before.tables.get(&table) != now.tables.get(&table),
+        _ => false,
+    };
+    let mut all = now.users.values().map(|user| user.grants());
+    all.any(|grants| grants.iter().any(|(level, _)| has_changed(level)))
 }
 
 impl Definers {

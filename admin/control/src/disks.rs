@@ -6,6 +6,7 @@ use admin_types::report::{Finding, Severity};
 use catalog::{Capability, Instance, Shard};
 use futures_util::future::join_all;
 use shard::{DiskSpace, Login, ServerConn, ShardError};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Disk usage that raises a warning.
@@ -85,9 +86,21 @@ pub(crate) async fn measure(
     cluster: &Cluster,
     select: fn(&Shard) -> &[Instance],
 ) -> Vec<InstanceDisk> {
+    let measure = |(name, login): (String, Login)| async move {
+        let reading = read(&login).await;
+        InstanceDisk { name, reading }
+    };
+    join_all(logins(cluster, select).into_iter().map(measure)).await
+}
+
+/// Returns the management logins of the selected instances, by name.
+pub(crate) fn logins(
+    cluster: &Cluster,
+    select: fn(&Shard) -> &[Instance],
+) -> BTreeMap<String, Login> {
     let catalog = cluster.catalog();
     let handles = cluster.shards.all();
-    let mut measurements = Vec::new();
+    let mut logins = BTreeMap::new();
     for shard in catalog.shards.values() {
         // A shard without an account has a finding of its own.
         let Some(handle) = handles.get(&shard.name) else {
@@ -102,13 +115,10 @@ pub(crate) async fn measure(
                 term: Default::default(),
                 ..handle.privileged_login().clone()
             };
-            measurements.push(async move {
-                let reading = read(&login).await;
-                InstanceDisk { name, reading }
-            });
+            logins.insert(name, login);
         }
     }
-    join_all(measurements).await
+    logins
 }
 
 async fn read(login: &Login) -> DiskReading {

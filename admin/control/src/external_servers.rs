@@ -1,22 +1,21 @@
-//! External servers: servers of the other flavor (MySQL or MariaDB), accessed only through the management
-//! account. Only an inspection waits for one, because an unavailable external server must not affect the
-//! cluster.
+//! External servers: the sources and targets of migrations, accessed only through the management account.
+//! Only an inspection waits for one, because an unavailable external server must not affect the cluster.
 
-use crate::connection::PROBE_TIMEOUT;
-use crate::{Cluster, ShardConfig, ShardTiming, drift, probe};
+use crate::connection::{PROBE_TIMEOUT, connect};
+use crate::{Cluster, ConfiguredAccounts, ShardConfig, ShardTiming, drift, probe};
 use admin_types::report::{Finding, Severity};
 use catalog::{Catalog, Shard};
-use shard::account::ManagementConn;
+use rebalance::MOVE_DATABASE;
 use shard::health::start_checks;
-use shard::{Login, ServerKind, ShardHandle};
+use shard::{Login, ServerKind, ShardError, ShardHandle};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-/// Creates a handle for each external server in the catalog and releases the servers that were removed.
-pub(crate) fn sync_handles<'a>(
+/// Creates a handle for each external server in the catalog.
+pub(crate) fn sync_handles(
     cluster: &Cluster,
     catalog: &Catalog,
-    account: impl Fn(&str) -> Option<&'a ShardConfig>,
+    accounts: &ConfiguredAccounts,
     timing: ShardTiming,
 ) {
     let known = cluster.shards.external_servers();
@@ -25,7 +24,7 @@ pub(crate) fn sync_handles<'a>(
         let is_current = |h: &&ShardHandle| is_at(&h.login, external);
         let handle = match (
             known.get(&external.name).filter(is_current),
-            account(&external.name),
+            accounts.of_external_server(&external.name),
         ) {
             (Some(handle), _) => Ok(handle.clone()),
             (None, Some(account)) => {
@@ -40,15 +39,6 @@ pub(crate) fn sync_handles<'a>(
             Err(error) => {
                 tracing::warn!(server = external.name, %error, "cannot use the external server")
             }
-        }
-    }
-    for handle in known.values() {
-        if !catalog
-            .external_servers
-            .values()
-            .any(|g| is_at(&handle.login, g))
-        {
-            tokio::task::spawn_local(release(handle.login.clone(), catalog.cluster.clone()));
         }
     }
     cluster.shards.set_external_servers(now);
@@ -85,20 +75,6 @@ fn monitored_handle(
     Ok(handle)
 }
 
-/// Releases ownership of a server, so that another cluster can use it.
-async fn release(login: Login, cluster: String) {
-    let released = async {
-        ManagementConn::connect(&login)
-            .await?
-            .release_ownership(&cluster)
-            .await
-    };
-    if let Err(error) = released.await {
-        tracing::info!(%error, "cannot release a removed external server; it is still marked as owned by \
-            this cluster");
-    }
-}
-
 /// Inspects the external servers. No finding is critical, because no statement depends on them.
 pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
     let catalog = cluster.catalog();
@@ -113,7 +89,7 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
             out.push(Finding::new(Severity::Warning, subject, text, advice));
             continue;
         };
-        out.extend(probe::inspect(&subject, &handle.login).await);
+        out.extend(probe::inspect_external(cluster, &subject, &handle.login).await);
         let read = tokio::time::timeout(PROBE_TIMEOUT, drift::read(&handle.login, &catalog));
         if let Ok(Ok(found)) = read.await {
             tables.insert(external.id, found);
@@ -127,4 +103,33 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Vec<Finding> {
         finding.severity = finding.severity.min(Severity::Warning);
     }
     out
+}
+
+/// Drops the database of shadow tables from a removed server, if it is empty. Returns a note if it may
+/// remain.
+pub(crate) async fn drop_shadow_database(login: &Login) -> Option<String> {
+    let is_gone = async {
+        let mut conn = connect(login).await?;
+        if conn.database_collation(MOVE_DATABASE).await?.is_none() {
+            return Ok::<_, ShardError>(true);
+        }
+        let is_empty = conn
+            .rows_of(&format!("SHOW TABLES FROM {MOVE_DATABASE}"))
+            .await?
+            .is_empty();
+        if is_empty {
+            conn.run(&format!("DROP DATABASE {MOVE_DATABASE}")).await?;
+        }
+        Ok(is_empty)
+    };
+    let why = match tokio::time::timeout(PROBE_TIMEOUT, is_gone).await {
+        Ok(Ok(true)) => return None,
+        Ok(Ok(false)) => "it has the tables of another job".to_string(),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "the server does not respond".to_string(),
+    };
+    Some(format!(
+        "the database {MOVE_DATABASE} was not dropped on {}: {why}",
+        login.shard
+    ))
 }

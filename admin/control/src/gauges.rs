@@ -1,6 +1,9 @@
 //! Cluster gauges for /metrics, sampled from this process's view at scrape time.
 
 use crate::{Cluster, instances};
+use admin_types::instance_status::MEASURES;
+use admin_types::stream::StreamPhase;
+use meta_client::clock::now_ms;
 use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -23,6 +26,7 @@ pub struct ClusterGauges {
     shard_up: Family<[(&'static str, String); 1], Number>,
     shard_term: Family<[(&'static str, String); 1], Number>,
     instances: InstanceGauges,
+    stream: StreamGauges,
     registry: Registry,
 }
 
@@ -32,6 +36,7 @@ struct InstanceGauges {
     up: Family<InstanceLabels, Number>,
     acknowledging: Family<InstanceLabels, Number>,
     lag: Family<InstanceLabels, Gauge<f64, AtomicU64>>,
+    measures: [Family<InstanceLabels, Gauge<f64, AtomicU64>>; MEASURES.len()],
 }
 
 impl InstanceGauges {
@@ -46,6 +51,13 @@ impl InstanceGauges {
         registry.register("instance_acknowledging", help, this.acknowledging.clone());
         let help = "How far the instance is behind its primary; absent if unknown";
         registry.register("instance_lag_seconds", help, this.lag.clone());
+        for (measure, family) in MEASURES.into_iter().zip(&this.measures) {
+            registry.register(
+                format!("instance_{}", measure.name),
+                measure.title,
+                family.clone(),
+            );
+        }
         this
     }
 
@@ -53,6 +65,7 @@ impl InstanceGauges {
         self.up.clear();
         self.acknowledging.clear();
         self.lag.clear();
+        self.measures.iter().for_each(Family::clear);
         for view in instances::list(cluster) {
             let lag_ms = if view.is_primary() {
                 Some(0)
@@ -63,7 +76,7 @@ impl InstanceGauges {
                 view.semi_sync.as_deref() == Some(ha::InstanceSummary::ACKNOWLEDGING);
             let labels = [
                 ("shard", view.shard),
-                ("name", view.name),
+                ("name", view.name.clone()),
                 ("role", view.role),
                 ("zone", view.zone),
             ];
@@ -73,10 +86,52 @@ impl InstanceGauges {
             self.acknowledging
                 .get_or_create(&labels)
                 .set(u64::from(acknowledges));
+            for (measure, family) in self.measures.iter().enumerate() {
+                let value = cluster.status.value(&view.name, measure, now_ms());
+                family.get_or_create(&labels).set(value.unwrap_or(f64::NAN));
+            }
             if let Some(ms) = lag_ms {
                 self.lag.get_or_create(&labels).set(ms as f64 / 1_000.0);
             }
         }
+    }
+}
+
+/// The gauges of the change stream, which are NaN while it is off or their value is unknown.
+#[derive(Debug)]
+struct StreamGauges {
+    up: Gauge<f64, AtomicU64>,
+    lag: Gauge<f64, AtomicU64>,
+    age: Gauge<f64, AtomicU64>,
+    size: Gauge<f64, AtomicU64>,
+}
+
+impl StreamGauges {
+    fn register(registry: &mut Registry) -> Self {
+        let mut gauge = |name: &str, help: &str| {
+            let gauge = Gauge::<f64, AtomicU64>::default();
+            registry.register(name, help, gauge.clone());
+            gauge
+        };
+        Self {
+            up: gauge("stream_up", "1 if the change stream runs and is readable"),
+            lag: gauge("stream_lag_seconds", "Lag of the change stream"),
+            age: gauge("stream_retained_seconds", "Age of the oldest stored event"),
+            size: gauge("stream_retained_bytes", "Size of the stored events"),
+        }
+    }
+
+    fn sample(&self, cluster: &Cluster) {
+        let status = cluster.stream_status.borrow();
+        let view = status.as_ref();
+        let retained = view.and_then(|view| view.retained.as_ref());
+        let is_up = view.map(|view| view.state == StreamPhase::Running && retained.is_some());
+        let number = |value: Option<u64>| value.map_or(f64::NAN, |value| value as f64);
+        self.up.set(number(is_up.map(u64::from)));
+        self.lag
+            .set(number(view.and_then(|view| view.lag_ms)) / 1_000.0);
+        self.age.set(number(retained.map(|events| events.age_s)));
+        self.size.set(number(retained.map(|events| events.bytes)));
     }
 }
 
@@ -107,6 +162,7 @@ impl Default for ClusterGauges {
         Self {
             shard_term,
             instances: InstanceGauges::register(&mut registry),
+            stream: StreamGauges::register(&mut registry),
             epoch,
             tables,
             jobs,
@@ -139,6 +195,7 @@ impl ClusterGauges {
             term.set(u64::from(shard.term));
         }
         self.instances.sample(cluster);
+        self.stream.sample(cluster);
         // Writing to a String cannot fail.
         let _ = encode_registry(page, &self.registry);
     }

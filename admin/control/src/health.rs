@@ -9,6 +9,11 @@ use meta_client::clock::now_ms;
 use shard::HealthStatus;
 
 impl Controller {
+    /// Returns when the alerts were last evaluated, in Unix milliseconds; 0 if never.
+    pub fn alerts_evaluated_ms(&self) -> u64 {
+        self.cluster().alerts.evaluated_ms()
+    }
+
     /// Returns the firing alerts, the alert history and the active silences.
     pub fn alerts(&self) -> AlertView {
         let mut view = self.cluster().alerts.view();
@@ -27,6 +32,15 @@ impl Controller {
         };
         view.silences = silences.map(silence).collect();
         view
+    }
+
+    /// Describes the active replicas that failed their latest health check.
+    pub fn unreachable_replicas(&self) -> Vec<String> {
+        let mut all = instances::list(self.cluster());
+        all.retain(|i| !i.is_primary() && i.state == catalog::InstanceState::Active.name());
+        all.retain(|i| !i.reachable && !i.error.is_empty());
+        let describe = |i: &InstanceView| format!("replica {}: {}", i.name, i.status());
+        all.iter().map(describe).collect()
     }
 
     /// Returns the instances of all shards, each shard's primary first.

@@ -29,9 +29,15 @@ impl ClusterHistory {
         let recorded_s = report.summary.recorded_ms / 1_000;
         let length_s = report.range.length_s();
         if recorded_s + GAP_S_MIN <= length_s {
-            let recorded = span(recorded_s);
+            let missing_s = length_s - recorded_s;
             let length = span(length_s);
-            let gap = format!("proxy {proxy} has history for {recorded} of these {length}");
+            // The larger part could round to the whole.
+            let part = if missing_s < recorded_s {
+                format!("no history for {}", span(missing_s))
+            } else {
+                format!("history for only {}", span(recorded_s))
+            };
+            let gap = format!("proxy {proxy} has {part} of these {length}");
             self.coverage.gaps.push(gap);
         }
         let error = report.storage_error.take();

@@ -7,11 +7,6 @@ use shard::{ServerConn, ShardError};
 /// With a shorter timeout, replication silently turns asynchronous while a replica is repaired.
 const SEMI_SYNC_TIMEOUT_MS_MIN: u64 = 3_600_000;
 
-async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
-    let result = conn.run(sql).await?;
-    result.text_rows().map_err(|e| conn.broken(e))
-}
-
 /// Inspects the data disk and the replication setup of a server.
 pub(crate) async fn inspect(
     subject: &str,
@@ -48,7 +43,7 @@ async fn lossy_replication(
 ) -> Result<Option<Finding>, ShardError> {
     let sql = "SHOW GLOBAL VARIABLES \
         WHERE Variable_name LIKE 'rpl_semi_sync%' OR Variable_name = 'gtid_mode'";
-    let variables = rows(conn, sql).await?;
+    let variables = conn.rows_of(sql).await?;
     let value = |wanted: &str| {
         // MySQL has two semi-sync plugins, whose variable names differ in this word.
         let is_wanted = |name: &String| name.replace("_source_", "_master_") == wanted;
@@ -86,12 +81,14 @@ async fn lossy_replication(
 /// resharding jobs, do not register.
 pub(crate) async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>, ShardError> {
     if conn.version.contains("MariaDB") {
-        let status = rows(conn, "SHOW GLOBAL STATUS LIKE 'Slaves_connected'").await?;
+        let status = conn
+            .rows_of("SHOW GLOBAL STATUS LIKE 'Slaves_connected'")
+            .await?;
         return Ok(status.first().and_then(|row| row.get(1)?.parse().ok()));
     }
     // MySQL before 8.0.22 has only the second form, 8.4 only the first.
     for sql in ["SHOW REPLICAS", "SHOW SLAVE HOSTS"] {
-        match rows(conn, sql).await {
+        match conn.rows_of(sql).await {
             Err(ShardError::Server { .. }) => {}
             listed => return Ok(Some(listed?.len())),
         }
@@ -100,14 +97,14 @@ pub(crate) async fn replica_count(conn: &mut ServerConn) -> Result<Option<usize>
 }
 
 /// Warns if the primary is itself a replica, because it then receives writes that bypass the proxy.
-async fn replication_source(
+pub(crate) async fn replication_source(
     subject: &str,
     conn: &mut ServerConn,
 ) -> Result<Option<Finding>, ShardError> {
-    let mut found = rows(conn, "SHOW REPLICA STATUS").await;
+    let mut found = conn.rows_of("SHOW REPLICA STATUS").await;
     if matches!(found, Err(ShardError::Server { .. })) {
         // Older servers only have the SLAVE syntax.
-        found = rows(conn, "SHOW SLAVE STATUS").await;
+        found = conn.rows_of("SHOW SLAVE STATUS").await;
     }
     let found = match found {
         Ok(found) => found,

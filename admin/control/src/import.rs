@@ -3,11 +3,13 @@
 
 mod database;
 mod handler;
+mod new_database;
 mod rows;
 mod table;
 mod target;
 mod users;
 mod view;
+mod wildcards;
 
 pub(crate) use database::{DatabaseImportParams, import_database};
 pub use handler::ImportHandler;

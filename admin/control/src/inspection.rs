@@ -1,13 +1,15 @@
 //! The cluster inspection report, covering shards, their tables, the metadata service and the proxies.
 
 use crate::connection::{CONCURRENT_SHARDS_MAX, PROBE_TIMEOUT, connect};
+use crate::last_inspection::InspectionRun;
 use crate::shard_tables::ShardTables;
-use crate::{Cluster, certificates, drift, instances, probe};
+use crate::{Cluster, certificates, drift, instances, management_account, probe};
 use admin_types::report::{Finding, Report, Severity};
 use catalog::{Catalog, Shard};
 use futures_util::{StreamExt, stream};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use shard::Login;
+use shard::management_privileges::PrivilegeList;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use supervisor::Backoff;
@@ -40,6 +42,9 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     out.extend(mode);
     out.extend(orphans.into_iter().chain(misplaced).chain(disks));
     out.extend(crate::backups::inspect(cluster).await);
+    if cluster.catalog().is_streaming() {
+        out.extend(crate::stream_checks::inspect(cluster).await);
+    }
     out.extend(certificates::inspect_proxies(cluster).await);
     match cluster.meta.cluster().await {
         Ok(view) => nodes(&view, &mut out),
@@ -67,7 +72,14 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     }
     out.extend(crate::responsiveness::overload(cluster));
     out.extend(crate::responsiveness::lost_proxies(cluster));
-    Report::new(out)
+    let run = InspectionRun {
+        at_ms: meta_client::clock::now_ms(),
+        who: None,
+        report: Report::new(out),
+        audit_error: None,
+    };
+    cluster.proxies.publish_inspection(&run);
+    run.report
 }
 
 /// What the inspection has found on one shard.
@@ -102,6 +114,11 @@ async fn inspect_shard(cluster: &Cluster, catalog: &Catalog, shard: &Shard) -> I
     // An unresponsive server has already been reported above.
     found.tables = drift::read(login, catalog).await.ok();
     if found.tables.is_some() {
+        if let Some(manager) = &handle.manager {
+            out.extend(
+                management_account::inspect(&subject, manager, PrivilegeList::Serving).await,
+            );
+        }
         out.extend(instances::inspect_servers(cluster, shard).await);
         out.extend(undo_triggers(&subject, login).await);
     }
@@ -167,13 +184,14 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     out.extend(drifted);
     out.extend(crate::global_indexes::inspect(cluster, &catalog, &tables).await);
     out.extend(crate::external_servers::inspect(cluster).await);
-    for job in catalog.jobs.values().filter(|job| !job.is_index_job()) {
+    let ddl_jobs = catalog.jobs.values().filter(|job| !job.is_index_job());
+    for job in ddl_jobs.filter(|job| job.state == catalog::JobState::Paused) {
         let text = format!(
-            "DDL job {} is not finished: {}",
+            "DDL job {} is paused: {}",
             job.id.0,
-            job.statement_text()
+            sampling::Literals::Hidden.display(&job.statement_text())
         );
-        let advice = "see shardctl job show; resume or cancel the job if it is paused";
+        let advice = "see shardctl job show; resume or cancel the job";
         out.push(Finding::new(Severity::Warning, "schema", text, advice));
     }
 }
@@ -320,7 +338,7 @@ fn proxies(list: &[ProxyView], epoch: u64, out: &mut Vec<Finding>) {
         let subject = format!("proxy {}", p.name);
         match p.silent_ms {
             Some(ms) if ms > PROXY_SILENCE_MS_MAX => {
-                let text = format!("no heartbeat for {ms} ms");
+                let text = format!("no heartbeat for {}", stats::formatting::millis(ms));
                 let advice = "check its host; it will be fenced after fence_after_ms, or sooner if it \
                     blocks consistent reads";
                 out.push(Finding::new(Severity::Warning, subject, text, advice));

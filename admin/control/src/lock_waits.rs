@@ -1,4 +1,4 @@
-//! Lists the current lock waits of all primaries.
+//! Lists the current lock waits of all primaries and proxies.
 
 use crate::Cluster;
 use crate::connection::connect;
@@ -60,6 +60,13 @@ impl LockListCache {
                         .map(|(client, wait)| LockWaitView { client, wait }),
                 ),
                 Err(error) => list.errors.push(error),
+            }
+        }
+        let literals = cluster.proxy.literals();
+        for (client, hold) in sampling::clients(&cluster.proxies.0, literals).await {
+            let is_listed = |w: &LockWaitView| w.client.session == client.session;
+            if let Some(wait) = hold.filter(|_| !list.waits.iter().any(is_listed)) {
+                list.waits.push(LockWaitView { client, wait });
             }
         }
         list.waits

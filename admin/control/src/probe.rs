@@ -2,9 +2,15 @@
 
 use crate::connection::{PROBE_TIMEOUT, connect};
 use crate::refusal::refused;
-use crate::{Cluster, ShardConfig, host_checks, promotion, provisioning, server_ownership};
+use crate::{
+    Cluster, ShardConfig, host_checks, management_account, promotion, provisioning,
+    server_ownership,
+};
 use admin_types::report::{Finding, Severity};
 use meta_client::MetaError;
+use rebalance::ReshardError;
+use rebalance::preflight::external_server::source_obstacles;
+use shard::management_privileges::PrivilegeList;
 use shard::{Login, ServerDefaults, ShardError, Timeouts};
 use sql::Flavor;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -71,34 +77,33 @@ pub(crate) async fn probe(
         Ok(login) => login,
         Err(e) => return vec![Finding::new(Severity::Critical, subject, e.to_string(), "")],
     };
+    if as_external {
+        return probe_external(cluster, &login).await;
+    }
     let mut out = inspect(&subject, &login).await;
     let catalog = cluster.catalog();
+    if catalog.is_streaming() {
+        out.extend(crate::stream_checks::inspect_server(&subject, &login).await);
+    }
     // Report the flavor before leftover tables: a server of the other flavor probably has some.
     if let Ok(mut conn) = connect(&login).await {
         let differs = cluster
             .shards
             .kind
             .differs(Flavor::from_version(&conn.version));
-        let (text, advice) = match (differs, as_external) {
-            (Some(why), false) => (
-                why,
-                "use a server of the same flavor as the shards, or add it with --external to move tables \
-                 from or to it",
-            ),
-            (None, true) => (
-                "the server is not of a different flavor than the shards that have responded"
-                    .to_string(),
-                "add it as a shard, without --external",
-            ),
-            _ => (String::new(), ""),
-        };
-        let finding = Finding::new(Severity::Critical, &subject, text, advice);
-        out.extend((!advice.is_empty()).then_some(finding));
+        let advice = "use a server of the same flavor as the shards, or add it with --external to move \
+            tables from or to it";
+        out.extend(differs.map(|why| Finding::new(Severity::Critical, &subject, why, advice)));
+        if !account.manager_user.is_empty() {
+            out.extend(
+                management_account::inspect(&subject, &login, PrivilegeList::Failover).await,
+            );
+        }
         if let Ok(defaults) = ServerDefaults::of(&mut conn).await {
             let kind = &cluster.shards.kind;
             let why = kind.differs_in(&account.name, &defaults);
             let names = kind.name_case().differs(defaults.has_lower_case_names());
-            let why = names.or(why.filter(|_| !as_external));
+            let why = names.or(why);
             out.extend(why.map(|why| misconfigured(&subject, why)));
         }
     }
@@ -110,15 +115,56 @@ pub(crate) async fn probe(
             out.extend(promotion::inspect(cluster, &subject, &login).await);
         }
     } else {
-        if !as_external {
-            let leftovers = provisioning::check_empty(&subject, &login, &catalog).await;
-            let what = "that the server is empty";
-            out.extend(or_unverified(&subject, what, leftovers));
-        }
+        let leftovers = provisioning::check_empty(&subject, &login, &catalog).await;
+        let what = "that the server is empty";
+        out.extend(or_unverified(&subject, what, leftovers));
         let owner = server_ownership::inspect(&subject, &login, &catalog).await;
         out.extend(or_unverified(&subject, "the server's owner", owner));
     }
     out
+}
+
+async fn probe_external(cluster: &Cluster, login: &Login) -> Vec<Finding> {
+    let subject = format!("external server {}", login.shard);
+    let mut out = inspect_external(cluster, &subject, login).await;
+    match server_ownership::inspect_external(&subject, login, &cluster.catalog()).await {
+        // The missing privilege or connection is already reported.
+        Err(_) if refuse_critical(&out).is_err() => {}
+        owner => out.extend(or_unverified(&subject, "the server's owner", owner)),
+    }
+    out
+}
+
+/// Inspects whether tables can be moved from an external server. Only reads.
+pub(crate) async fn inspect_external(
+    cluster: &Cluster,
+    subject: &str,
+    login: &Login,
+) -> Vec<Finding> {
+    let checks = async {
+        let mut conn = connect(login).await?;
+        let defaults = ServerDefaults::of(&mut conn).await?;
+        let kind = &cluster.shards.kind;
+        let mut obstacles = Vec::from_iter(defaults.obstacle());
+        obstacles.extend(kind.name_case().differs(defaults.has_lower_case_names()));
+        // MySQL and MariaDB have different modes, so their settings are not compared.
+        if kind.differs(Flavor::from_version(&conn.version)).is_none() {
+            obstacles.extend(kind.differs_in(&login.shard, &defaults));
+        }
+        obstacles.extend(source_obstacles(&mut conn).await?);
+        let mut out = vec![Finding::ok(
+            subject,
+            format!("reachable, version {}", conn.version),
+        )];
+        out.extend(
+            obstacles
+                .into_iter()
+                .map(|why| Finding::new(Severity::Critical, subject, why, "")),
+        );
+        out.extend(host_checks::replication_source(subject, &mut conn).await?);
+        Ok::<_, ReshardError>(out)
+    };
+    within_timeout(subject, login, checks).await
 }
 
 /// Returns the finding of a check, or a critical one if the check could not run.
@@ -136,7 +182,15 @@ fn or_unverified(
 
 /// Inspects a server's version, settings, clock, disk and replication.
 pub(crate) async fn inspect(subject: &str, login: &Login) -> Vec<Finding> {
-    let inspected = tokio::time::timeout(PROBE_TIMEOUT, run_checks(subject, login)).await;
+    within_timeout(subject, login, run_checks(subject, login)).await
+}
+
+async fn within_timeout<E: std::fmt::Display>(
+    subject: &str,
+    login: &Login,
+    checks: impl Future<Output = Result<Vec<Finding>, E>>,
+) -> Vec<Finding> {
+    let inspected = tokio::time::timeout(PROBE_TIMEOUT, checks).await;
     let late = || format!("no response within {} s", PROBE_TIMEOUT.as_secs());
     match inspected {
         Ok(Ok(findings)) => findings,
@@ -169,12 +223,10 @@ async fn run_checks(subject: &str, login: &Login) -> Result<Vec<Finding>, ShardE
         "SHOW GLOBAL VARIABLES WHERE Variable_name IN ({})",
         names.join(", ")
     );
-    let result = conn.run(&sql).await?;
-    let variables = result.text_rows().map_err(|e| conn.broken(e))?;
+    let variables = conn.rows_of(&sql).await?;
     let sql = "SELECT VERSION(), UNIX_TIMESTAMP(NOW(6))";
     let before = SystemTime::now();
-    let result = conn.run(sql).await?;
-    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn.rows_of(sql).await?;
     let mut row = rows.into_iter().next().unwrap_or_default().into_iter();
     let version = row.next().unwrap_or_default();
     let clock: f64 = row.next().and_then(|t| t.parse().ok()).unwrap_or(0.0);
@@ -195,7 +247,8 @@ async fn run_checks(subject: &str, login: &Login) -> Result<Vec<Finding>, ShardE
         .map_or(0, |d| d.as_millis());
     let skew = local_ms.abs_diff((clock * 1000.0) as u128);
     if skew > CLOCK_DIFFERENCE_MS_MAX {
-        let text = format!("the server's clock differs from this proxy's by {skew} ms");
+        let skew = stats::formatting::millis(skew as u64);
+        let text = format!("the server's clock differs from this proxy's by {skew}");
         let advice = "NOW() differs between shards: synchronize the clocks (NTP)";
         out.push(Finding::new(Severity::Warning, subject, text, advice));
     }
@@ -216,15 +269,14 @@ fn check(subject: &str, required: &RequiredSetting, variables: &[Vec<String>]) -
     Some(Finding::new(required.severity, subject, text, advice))
 }
 
-/// Fails with the first critical finding, if there is one.
+/// Fails with all critical findings, one on each line, if there are any.
 pub(crate) fn refuse_critical(findings: &[Finding]) -> Result<(), MetaError> {
-    match findings.iter().find(|f| f.severity == Severity::Critical) {
-        Some(first) => Err(refused(format!(
-            "{}: {}; {}",
-            first.subject, first.text, first.advice
-        ))),
-        None => Ok(()),
+    let mut critical = findings.to_vec();
+    critical.retain(|finding| finding.severity == Severity::Critical);
+    if critical.is_empty() {
+        return Ok(());
     }
+    Err(refused(notes(&critical).join("\n")))
 }
 
 /// Describes the findings that need attention.

@@ -28,8 +28,7 @@ pub(crate) async fn check_empty(
         list.join(", ")
     );
     let mut conn = connect(login).await?;
-    let result = conn.run(&sql).await?;
-    let rows = result.text_rows().map_err(|e| conn.broken(e))?;
+    let rows = conn.rows_of(&sql).await?;
     Ok(rows.first().and_then(|r| r.first()).map(|table| {
         let text = format!("the server already has the table {table}");
         let advice = "a new shard must be empty: drop the existing tables, or use another server";

@@ -111,7 +111,10 @@ fn session(proxy: &str, session_view: SessionView) -> ClientSession {
         command: session_view.command,
         seconds: session_view.seconds,
         statement: session_view.statement,
+        last_statement: session_view.last_statement,
+        transaction: session_view.transaction,
         in_transaction: session_view.in_transaction,
         pins: session_view.pins,
+        state: session_view.state,
     }
 }

@@ -5,6 +5,8 @@ mod cross_engine;
 mod forecast;
 mod foreign_keys;
 mod global_indexes;
+pub(crate) mod hot_keys;
+pub(crate) mod leaving;
 mod partition_move;
 mod partition_weights;
 mod referenced_tables;
@@ -14,7 +16,8 @@ mod views;
 
 use crate::Cluster;
 use crate::refusal::refused;
-use admin_types::reshard::{ExternalServerOptions, ReshardOperation, TableRule};
+use crate::transaction_mode::restrictions_after_move;
+use admin_types::reshard::{ExternalServerOptions, LimitChange, ReshardOperation, TableRule};
 use catalog::reshard::{Goal, NewReshard, ReshardLimits, TableMove};
 use catalog::{
     Catalog, Change, ChangeResult, Command, Function, JobId, Placement, ShardId, State, Table,
@@ -29,6 +32,7 @@ use rebalance::planning::key_isolation::{with_key_on, with_slots_on};
 use rebalance::preflight::cutover_dry_run::{DryRunReport, dry_run_cutover};
 use rebalance::preflight::job_checks::PreflightReport;
 use rebalance::preflight::method_choice::choose_method_and_check;
+use rebalance::stored_objects::planning::{ObjectChoices, ObjectReport, plan_objects};
 use referenced_tables::with_referred;
 use schema::{key, rule};
 use sql::Flavor;
@@ -38,6 +42,10 @@ use std::sync::Arc;
 use table_groups::{enabled_shards, groups, moves_for_function, names, table_named};
 use views::with_views;
 
+/// Direct clients get errors during a cutover attempt, so one long attempt is better than several short ones.
+/// This is below the default of `proxy.cutover_wait_ms`.
+const MIGRATION_PAUSE_MS_MAX: u32 = 8_000;
+
 /// A resharding request.
 pub(crate) struct ReshardParams {
     pub operation: ReshardOperation,
@@ -45,7 +53,8 @@ pub(crate) struct ReshardParams {
     pub rules: Vec<(Rule, TableRule)>,
     pub external: ExternalServerOptions,
     pub auto: bool,
-    pub limits: ReshardLimits,
+    /// The limits that differ from the defaults.
+    pub limits: LimitChange,
     pub who: String,
     /// Validate only; start nothing.
     pub dry_run: bool,
@@ -54,6 +63,16 @@ pub(crate) struct ReshardParams {
 }
 
 impl ReshardParams {
+    /// Returns the limits of a job. By default, only an operator ends the rollback window of a migration.
+    fn limits_for(&self, catalog: &Catalog, moves: &[TableMove]) -> ReshardLimits {
+        let mut defaults = ReshardLimits::default();
+        if catalog.is_migration(moves) {
+            defaults.pause_ms_max = MIGRATION_PAUSE_MS_MAX;
+            defaults.rollback_window_s = u64::MAX;
+        }
+        self.limits.apply_to(&defaults)
+    }
+
     fn goal(&self) -> Goal {
         if self.auto {
             Goal::CutOver
@@ -125,6 +144,11 @@ async fn examine(
         &mut planning,
     );
     let mut jobs = cross_engine.attach_to(jobs).map_err(refused)?;
+    let objects = add_objects(cluster, request, &mut jobs).await?;
+    planning.extend(objects.obstacles);
+    for job in &jobs {
+        planning.extend(unindexable_keys(&cross_engine.catalog, &job.tables).map_err(refused)?);
+    }
     let (found, methods) = check_jobs(cluster, &request.operation, &mut jobs).await?;
     let (space_notes, too_full) = forecast::disk_space(&found);
     let mut notes: Vec<_> = found
@@ -132,9 +156,10 @@ async fn examine(
         .flat_map(estimate_notes)
         .chain(methods.into_iter().flatten())
         .chain(space_notes)
+        .chain(objects.notes)
         .collect();
     let history = state.job_history.of_type(catalog::JobType::Reshard);
-    let (time, too_short) = forecast::duration(&found, &request.limits, history);
+    let (time, too_short) = forecast::duration(&found, &request.limits_for(catalog, &[]), history);
     notes.extend(time.into_iter().chain(cross_engine.notes()));
     if matches!(
         request.operation,
@@ -145,15 +170,50 @@ async fn examine(
     notes.extend(BTreeSet::from_iter(
         found.iter().flat_map(|f| f.direct_sessions.clone()),
     ));
+    notes.extend(
+        found
+            .iter()
+            .filter_map(|report| report.cutover_grants.clone()),
+    );
+    if catalog.is_streaming() && jobs.iter().any(|job| job.objects.is_some()) {
+        let warning = "warning: at a cutover or rollback, the change stream drops the tables that leave the \
+            cluster, and creates those that arrive without their rows; its consumers need a new snapshot";
+        notes.push(warning.to_string());
+    }
     let obstacles = found.into_iter().flat_map(|f| f.obstacles);
     let obstacles = obstacles.chain(cross_engine.obstacles).chain(planning);
     let obstacles: BTreeSet<_> = obstacles.chain(too_full).chain(too_short).collect();
-    Ok(ReshardPlan {
+    let mut plan = ReshardPlan {
         declarations: Vec::new(),
         jobs,
         notes,
         obstacles: Vec::from_iter(obstacles),
-    })
+    };
+    let moves = plan.jobs.iter().flat_map(|job| &job.tables);
+    let names = Vec::from_iter(moves.map(|moved| &moved.name));
+    let restrictions = restrictions_after_move(cluster, &plan.outcome(catalog), &names);
+    plan.notes.extend(restrictions);
+    Ok(plan)
+}
+
+/// Adds their stored objects to the jobs that involve an external server.
+async fn add_objects(
+    cluster: &Cluster,
+    request: &ReshardParams,
+    jobs: &mut [NewReshard],
+) -> Result<ObjectReport, MetaError> {
+    let choices = ObjectChoices {
+        leave_behind: &request.external.leave_behind,
+        is_leaving: matches!(request.operation, ReshardOperation::Leave { .. }),
+    };
+    let mut all = ObjectReport::default();
+    for job in jobs {
+        let planned = plan_objects(cluster.meta.clone(), cluster.shards.clone(), job, choices);
+        let report = planned.await.map_err(refused)?;
+        all.notes.extend(report.notes);
+        all.obstacles.extend(report.obstacles);
+    }
+    Ok(all)
 }
 
 /// Chooses each job's method and runs its preflight checks. Returns the reports, and notes on the methods.
@@ -283,7 +343,7 @@ fn plan_jobs(
             .shard_removal_job(shard)
             .map_err(|e| e.to_string())?;
         return Ok(vec![NewReshard {
-            limits: request.limits.clone(),
+            limits: request.limits_for(catalog, &[]),
             ..leaving
         }]);
     }
@@ -314,6 +374,13 @@ fn plan_jobs(
         ReshardOperation::Key { table, key, shard } => {
             vec![plan_key_isolation(catalog, table, key, shard)?]
         }
+        ReshardOperation::Leave { database, server } => {
+            let (_, moved) = plan_rules(catalog, &request.rules, obstacles)?;
+            vec![(
+                format!("move {database} to the external server {server}"),
+                moved,
+            )]
+        }
         ReshardOperation::Rules { .. } | ReshardOperation::RulesFile { .. } => {
             vec![plan_rules(catalog, &request.rules, obstacles)?]
         }
@@ -327,15 +394,15 @@ fn plan_jobs(
     let jobs = with_referred(catalog, jobs.collect()).into_iter();
     let goal = request.goal();
     let job = |(text, moved): (String, Vec<TableMove>)| {
-        obstacles.extend(unindexable_keys(catalog, &moved)?);
         Ok(NewReshard {
             text,
+            limits: request.limits_for(catalog, &moved),
             tables: with_views(catalog, flavor, moved, obstacles)?,
             joins: Vec::new(),
             leaves: Vec::new(),
             goal,
-            limits: request.limits.clone(),
             method: Default::default(),
+            objects: None,
         })
     };
     jobs.map(job).collect()
@@ -351,7 +418,7 @@ fn cross_engine_tables(
     if let ReshardOperation::Drain { shards } = &request.operation {
         let is_drained = |t: &&Arc<Table>| {
             let external = catalog.external_server_of(&t.placement);
-            external.is_some_and(|g| shards.contains(&g.name))
+            !t.is_view() && external.is_some_and(|g| shards.contains(&g.name))
         };
         let tables = catalog.tables.values().filter(is_drained);
         out.extend(tables.map(|t| (t.clone(), None)));

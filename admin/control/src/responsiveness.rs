@@ -14,10 +14,10 @@ pub(crate) fn overload(cluster: &Cluster) -> Option<Finding> {
         SlowPart::OtherProxy(name) => format!("calls to proxy {name}"),
     };
     let text = format!(
-        "{step} are repeatedly delayed by {} ms, which slows schema changes, cutovers and cross-shard \
-         totals; calls between proxies now time out after {} ms (at least peers.call_timeout_ms)",
-        overload.delay.as_millis(),
-        peers.call_timeout().as_millis()
+        "{step} are repeatedly delayed by {}, which slows schema changes, cutovers and cross-shard \
+         totals; calls between proxies now time out after {} (at least peers.call_timeout_ms)",
+        stats::formatting::millis(overload.delay.as_millis() as u64),
+        stats::formatting::millis(peers.call_timeout().as_millis() as u64)
     );
     let advice = "check CPU, memory, disk and network there, and reduce the load or add capacity";
     Some(Finding::new(Severity::Warning, "latency", text, advice))

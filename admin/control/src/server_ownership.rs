@@ -108,6 +108,28 @@ pub(crate) async fn claim(manager: &Login, catalog: &Catalog) -> Result<(), Shar
     conn.force_owner(&catalog.cluster).await
 }
 
+/// Returns a critical finding if a prospective external server is an instance of a shard, in any cluster.
+pub(crate) async fn inspect_external(
+    subject: &str,
+    login: &Login,
+    catalog: &Catalog,
+) -> Result<Option<Finding>, ShardError> {
+    if let Some(foreign) = inspect(subject, login, catalog).await? {
+        return Ok(Some(foreign));
+    }
+    let number = ManagementConn::connect(login).await?.shard_number().await?;
+    let shard = number.and_then(|number| catalog.shards.get(&ShardId(number)));
+    Ok(shard.map(|shard| {
+        let text = format!("the server holds the data of shard {}", shard.name);
+        Finding::new(
+            Severity::Critical,
+            subject,
+            text,
+            "use a server outside the cluster",
+        )
+    }))
+}
+
 /// Returns a critical finding if the server belongs to another cluster.
 pub(crate) async fn inspect(
     subject: &str,

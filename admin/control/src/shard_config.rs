@@ -52,6 +52,28 @@ impl std::fmt::Debug for ShardConfig {
     }
 }
 
+/// The configured accounts for MySQL and MariaDB servers.
+#[derive(Debug, Clone)]
+pub struct ConfiguredAccounts {
+    /// The `[[shards]]` entries.
+    pub named: Vec<ShardConfig>,
+    /// The account for servers without an entry.
+    pub new_shards: Option<ShardConfig>,
+    /// The account for all external servers, if they have their own.
+    pub external: Option<ShardConfig>,
+}
+
+impl ConfiguredAccounts {
+    pub(crate) fn of_shard(&self, name: &str) -> Option<&ShardConfig> {
+        let own = self.named.iter().find(|account| account.name == name);
+        own.or(self.new_shards.as_ref())
+    }
+
+    pub(crate) fn of_external_server(&self, name: &str) -> Option<&ShardConfig> {
+        self.external.as_ref().or_else(|| self.of_shard(name))
+    }
+}
+
 /// `[postgres]`: the management account on all PostgreSQL shards.
 #[derive(Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -162,6 +184,16 @@ pub fn instance_logins(
 }
 
 impl ShardConfig {
+    /// Returns the same account on another server.
+    pub(crate) fn on_server(&self, name: &str, host: &str, port: u16) -> Self {
+        Self {
+            name: name.to_string(),
+            host: host.to_string(),
+            port,
+            ..self.clone()
+        }
+    }
+
     /// Returns the most privileged login for the shard: the management account if configured, otherwise
     /// `user`. Fails if the password file or the CA file is unusable.
     pub fn privileged_login(&self, timeouts: Timeouts) -> Result<Login, CredentialsError> {

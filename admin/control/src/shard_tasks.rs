@@ -2,7 +2,9 @@
 //! thread.
 
 use crate::connection::PROBE_TIMEOUT;
-use crate::{Cluster, ShardConfig, drift, probe, provisioning, server_ownership};
+use crate::{
+    Cluster, ConfiguredAccounts, ShardConfig, drift, probe, provisioning, server_ownership,
+};
 use admin_types::report::{Finding, Severity};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use meta_client::BoxFuture;
@@ -19,18 +21,16 @@ struct ShardTask(Box<dyn FnOnce(Arc<Cluster>) -> LocalBoxFuture<'static, ()> + S
 
 /// Handle for sending requests to the shard task.
 pub(crate) struct ShardTasks {
-    accounts: Vec<ShardConfig>,
-    new_shards: Option<ShardConfig>,
+    accounts: ConfiguredAccounts,
     sender: mpsc::Sender<ShardTask>,
 }
 
 impl ShardTasks {
-    /// Starts the task. `new_shards` is the account for shards that `accounts` does not list. `drift_check`
-    /// is the interval of the schema drift check; if it is zero, only inspections check for drift.
+    /// Starts the task. `drift_check` is the interval of the schema drift check; if it is zero, only
+    /// inspections check for drift.
     pub(crate) fn start(
         cluster: Arc<Cluster>,
-        accounts: Vec<ShardConfig>,
-        new_shards: Option<ShardConfig>,
+        accounts: ConfiguredAccounts,
         drift_check: Duration,
     ) -> Self {
         if !drift_check.is_zero() {
@@ -38,26 +38,18 @@ impl ShardTasks {
             let check = async move || drift::watch(&cluster, drift_check).await;
             supervisor::spawn_local("schema_drift_check", check);
         }
+        let watched = cluster.clone();
+        let watch = async move || crate::change_stream::status::watch(&watched).await;
+        supervisor::spawn_local("stream_status", watch);
         let (sender, mut requests) = mpsc::channel(WAITING_MAX);
         let serve = async move || serve_requests(cluster.clone(), &mut requests).await;
         supervisor::spawn_local("admin_commands", serve);
-        Self {
-            accounts,
-            new_shards,
-            sender,
-        }
+        Self { accounts, sender }
     }
 
     /// Returns the configured account for a shard, with the given address.
     fn account(&self, name: &str, host: &str, port: u16) -> Option<ShardConfig> {
-        let own = self.accounts.iter().find(|a| a.name == name);
-        let account = own.or(self.new_shards.as_ref())?.clone();
-        Some(ShardConfig {
-            name: name.to_string(),
-            host: host.to_string(),
-            port,
-            ..account
-        })
+        Some(self.accounts.of_shard(name)?.on_server(name, host, port))
     }
 
     /// Queues `serve` once the returned future is polled. `lost` builds the result if no reply arrives.
@@ -114,7 +106,12 @@ impl ShardTasks {
         port: u16,
         as_external: bool,
     ) -> BoxFuture<Vec<Finding>> {
-        let Some(account) = self.account(name, host, port) else {
+        let account = if as_external {
+            self.accounts.of_external_server(name)
+        } else {
+            self.accounts.of_shard(name)
+        };
+        let Some(account) = account.map(|account| account.on_server(name, host, port)) else {
             let text = "this proxy has no account for the server";
             let advice =
                 "add a [[shards]] entry or [new_shards] to the configuration of every proxy";
@@ -172,12 +169,7 @@ async fn claim(cluster: &Cluster, account: &ShardConfig) -> Result<(), String> {
     let login = account.privileged_login(Timeouts::connecting_within(PROBE_TIMEOUT));
     let login = login.map_err(|e| e.to_string())?;
     if account.manager_user.is_empty() {
-        if cluster.catalog().shard_named(&account.name).is_some() {
-            return Ok(());
-        }
-        // Resharding jobs record their progress in the system database.
-        let prepared = shard::account::prepare_system(&login).await;
-        return prepared.map_err(|e| e.to_string());
+        return Ok(());
     }
     let claimed = server_ownership::claim(&login, &cluster.catalog()).await;
     claimed.map_err(|e| e.to_string())

@@ -5,8 +5,8 @@ use crate::accounts::OwnAccounts;
 use crate::connection::CONCURRENT_SHARDS_MAX;
 use crate::postgres::Logins;
 use crate::{
-    Cluster, Controller, CredentialsError, PostgresConfig, ShardConfig, ShardTiming,
-    external_servers, name_case, provisioning, server_ownership,
+    Cluster, ConfiguredAccounts, Controller, CredentialsError, PostgresConfig, ShardConfig,
+    ShardTiming, external_servers, name_case, provisioning, server_ownership,
 };
 use admin_types::command::{AdminCommand, CommandRequest};
 use catalog::{Capability, Catalog};
@@ -182,12 +182,7 @@ pub fn with_added(
         .filter(is_added)
         .filter_map(|shard| {
             let (host, port) = shard.primary().address();
-            Some(ShardConfig {
-                name: shard.name.clone(),
-                host: host.to_string(),
-                port,
-                ..new_shards?.clone()
-            })
+            Some(new_shards?.on_server(&shard.name, host, port))
         });
     configured.iter().cloned().chain(added).collect()
 }
@@ -407,10 +402,8 @@ pub struct CatalogWatcher {
     pub clients: SocketAddr,
     /// Timeouts and health check intervals for new shards.
     pub timing: ShardTiming,
-    /// Accounts by shard, from the configuration.
-    pub accounts: Vec<ShardConfig>,
-    /// The account for shards that `accounts` does not list.
-    pub new_shards: Option<ShardConfig>,
+    /// The accounts from the configuration.
+    pub accounts: ConfiguredAccounts,
 }
 
 impl CatalogWatcher {
@@ -424,12 +417,7 @@ impl CatalogWatcher {
                 self.attach_shard(s).await;
             }
             self.release_removed(&catalog);
-            external_servers::sync_handles(
-                &self.cluster,
-                &catalog,
-                |name| self.account(name),
-                self.timing,
-            );
+            external_servers::sync_handles(&self.cluster, &catalog, &self.accounts, self.timing);
             loop {
                 let reached = self.cluster.proxy.epoch();
                 let case = self.cluster.shards.kind.name_case();
@@ -509,11 +497,6 @@ impl CatalogWatcher {
         }
     }
 
-    fn account(&self, name: &str) -> Option<&ShardConfig> {
-        let own = self.accounts.iter().find(|a| a.name == name);
-        own.or(self.new_shards.as_ref())
-    }
-
     async fn attach_shard(&self, shard: &catalog::Shard) {
         let known = self.cluster.shards.all();
         let (host, port) = shard.primary().address();
@@ -522,7 +505,7 @@ impl CatalogWatcher {
         if is_promoting || known.get(&shard.name).is_some_and(|h| h.is_current(shard)) {
             return;
         }
-        let opened = match self.account(&shard.name) {
+        let opened = match self.accounts.of_shard(&shard.name) {
             _ if !shard.has(Capability::NativeSql) => postgres_handle(
                 Logins::of(&self.cluster),
                 shard,

@@ -43,6 +43,26 @@ pub(crate) async fn changes_with_replica(cluster: &Cluster, catalog: &Catalog) -
     notes
 }
 
+/// Returns a warning for each of `tables` that the transaction mode restricts in `later`, the catalog after
+/// they have moved. Reasons that only a shard can find are left to the inspection.
+pub(crate) fn restrictions_after_move(
+    cluster: &Cluster,
+    later: &Catalog,
+    tables: &[&TableName],
+) -> Vec<String> {
+    let mode = TransactionMode::Auto.effective(later, cluster.flavor());
+    if mode != TransactionMode::Compensating || later.shards.len() < 2 {
+        return Vec::new();
+    }
+    let warning = |name: &TableName| {
+        let table = later.tables.get(name)?;
+        logging_shard(later, table)?;
+        let text = announcement(name, &policy::restriction(later, table)?);
+        Some(format!("warning: in mode compensating, {text}"))
+    };
+    tables.iter().copied().filter_map(warning).collect()
+}
+
 /// Returns a finding for each shard that cannot be checked, and then one for each table that mode
 /// `compensating` restricts.
 async fn restricted_tables(cluster: &Cluster, catalog: &Catalog) -> Vec<Finding> {

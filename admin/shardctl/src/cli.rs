@@ -1,6 +1,6 @@
 //! Command-line arguments of `shardctl`.
 
-use crate::subcommands::{self, *};
+use crate::subcommands::{self, advise, *};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
@@ -145,25 +145,28 @@ pub(crate) enum Command {
     },
     /// Propose sharding rules for a database, as a rules file for `reshard start`.
     ///
-    /// Chooses keys, table groups and reference tables from the schema, the table sizes and the statements
-    /// that the proxies have recorded. Comments list the global indexes, the share of the statements that
-    /// would stay on one shard, and all obstacles. Changes nothing.
-    #[command(after_help = "Examples:\n  shardctl advise shop >shop.sql\n  \
+    /// Shards the tables that are large or written most, or those that you name, and the tables that belong
+    /// with them. The rest stays unsharded. Comments list the global indexes, the share of the statements
+    /// that would stay on one shard, and all obstacles. Changes nothing.
+    #[command(
+        after_help = "Examples:\n  shardctl advise shop --log general.log >shop.sql\n  \
+        shardctl advise shop --tables orders,order_items >shop.sql\n  \
         shardctl advise shop --rules shop.sql\n  \
         shardctl advise shop --output json | jq .obstacles\n  \
-        shardctl reshard start shop --rules shop.sql")]
-    Advise {
-        /// Database name. Import it first if it is on a server that you are adopting.
-        database: String,
-        /// Evaluate this rules file instead of choosing rules; `-` for standard input.
-        #[arg(long, value_name = "FILE")]
-        rules: Option<PathBuf>,
-    },
+        shardctl reshard start shop --rules shop.sql"
+    )]
+    Advise(advise::AdviseArgs),
     /// Move rows between shards online.
     Reshard {
         #[command(subcommand)]
         verb: reshard::Verb,
     },
+    /// Run a server's query log against a cluster, to find what would break before you migrate.
+    ///
+    /// Reports for each digest the refusals, errors, different results, shards and latency. Writes are only
+    /// planned, unless you pass --copies. Connects to the SQL port, not to the admin port.
+    #[command(after_help = replay::EXAMPLES)]
+    Replay(replay::ReplayArgs),
     /// Take, schedule, list and verify cluster backups.
     #[command(
         after_help = "Examples:\n  shardctl backup create --to /mnt/backups\n  \
@@ -176,6 +179,12 @@ pub(crate) enum Command {
     /// Restore a backup onto empty servers, as a new cluster. Needs no running cluster.
     #[command(after_help = restore::EXAMPLES)]
     Restore(restore::RestoreArgs),
+    /// Serve one binlog for the whole cluster, to Debezium, a replica or another consumer.
+    #[command(after_help = stream::EXAMPLES)]
+    Stream {
+        #[command(subcommand)]
+        verb: stream::Verb,
+    },
     /// List, pause, resume and cancel jobs, such as resharding, schema changes and backups.
     #[command(
         after_help = "Examples:\n  shardctl job list\n  shardctl job show 42\n  shardctl job cancel 42"

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// The shell's exit code for a command that SIGINT has ended.
-const EXIT_INTERRUPTED: i32 = 130;
+pub(crate) const EXIT_INTERRUPTED: u8 = 130;
 
 static NOTICE: Mutex<Option<String>> = Mutex::new(None);
 
@@ -25,7 +25,7 @@ pub(crate) fn set_notice(notice: String) {
                     "\nshardctl: stopped waiting, but {}",
                     notice.unwrap_or_default()
                 );
-                std::process::exit(EXIT_INTERRUPTED);
+                std::process::exit(EXIT_INTERRUPTED.into());
             }
         });
     }

@@ -15,11 +15,17 @@ use admin_types::reshard::ReshardView;
 use catalog::reshard::Goal;
 use progress::ProgressDisplay;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use supervisor::Backoff;
 
 /// How long a command waits for a job that has a [`stall_reason`] and makes no progress.
 const STALL_LIMIT: Duration = Duration::from_secs(120);
+/// How long a job must show no [`stall_reason`] to count as healthy: each retry starts without its error.
+const RECOVERY_TIME: Duration = Duration::from_secs(60);
+/// How long a command waits for an admin port that has stopped responding, as during a restart.
+const RECONNECT_LIMIT: Duration = Duration::from_secs(15);
 
 /// The state of a job that a command waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,7 +85,7 @@ impl JobCommand {
                 vec![*job]
             }
             _ => {
-                let mut started = all_jobs(client).await.map_err(lost_contact)?;
+                let mut started = poll_jobs(client).await?;
                 started.retain(|view| view.job > previous_job && starts(&command, view));
                 started.iter().rev().map(|view| view.job).collect()
             }
@@ -99,7 +105,7 @@ impl JobCommand {
 
     /// Prints the result: the state of each job, or what the command did if it has none.
     pub(crate) async fn report(&self, client: &Client) -> CliResult {
-        let mut jobs = all_jobs(client).await.map_err(lost_contact)?;
+        let mut jobs = poll_jobs(client).await?;
         jobs.retain(|view| self.jobs.contains(&view.job));
         // A new job can fail before even a command with --no-wait returns.
         let has_failed = |view: &&JobView| view.job > self.previous_job && view.state == "failed";
@@ -115,7 +121,7 @@ impl JobCommand {
         if jobs.is_empty() {
             println!("{}", self.summary.message(self.response.dry_run));
         }
-        let reshards = reshards_of(client, &jobs).await.map_err(lost_contact)?;
+        let reshards = reshards_of(client, &jobs).await?;
         for view in jobs.iter().rev() {
             let job = view.job;
             let is_idle = |reshard: &&ReshardView| reshard.job == job && has_reached_goal(reshard);
@@ -175,9 +181,23 @@ async fn reshards_of(client: &Client, jobs: &[JobView]) -> Result<Vec<ReshardVie
         .iter()
         .any(|view| view.job_type == "reshard" && view.ended_at_ms.is_none())
     {
-        return client.get("/v1/reshards").await;
+        return poll(client, "/v1/reshards").await;
     }
     Ok(Vec::new())
+}
+
+async fn poll_jobs(client: &Client) -> Result<Vec<JobView>, CliError> {
+    poll(client, "/v1/jobs").await
+}
+
+/// Reads from the API while a job runs, retrying for [`RECONNECT_LIMIT`] after the first failure.
+pub(crate) async fn poll<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T, CliError> {
+    let mut result = client.get(path).await;
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(RECONNECT_LIMIT);
+    while result.is_err() && retries.wait().await {
+        result = client.get(path).await;
+    }
+    result.map_err(lost_contact)
 }
 
 fn lost_contact(error: CliError) -> CliError {
@@ -205,12 +225,18 @@ fn stall_reason(view: &JobView) -> Option<String> {
 struct LastProgress {
     view: JobView,
     at: Instant,
+    /// When the job last had a [`stall_reason`], if it has had one since.
+    failed_at: Option<Instant>,
 }
 
 impl LastProgress {
     fn new(view: &JobView, at: Instant) -> Self {
         let view = view.clone();
-        Self { view, at }
+        Self {
+            view,
+            at,
+            failed_at: None,
+        }
     }
 
     /// Records the job's current state. Fails if it has stalled for [`STALL_LIMIT`].
@@ -218,9 +244,16 @@ impl LastProgress {
         // Stages do not count, because each failing attempt passes through them again.
         let has_advanced = view.bytes != self.view.bytes || view.parts != self.view.parts;
         let Some(reason) = stall_reason(view).filter(|_| !has_advanced) else {
-            *self = Self::new(view, now);
+            if has_advanced
+                || self
+                    .failed_at
+                    .is_none_or(|at| now.duration_since(at) >= RECOVERY_TIME)
+            {
+                *self = Self::new(view, now);
+            }
             return Ok(());
         };
+        self.failed_at = Some(now);
         if now.duration_since(self.at) < STALL_LIMIT {
             return Ok(());
         }
@@ -245,9 +278,9 @@ pub(crate) async fn follow(client: &Client, jobs: BTreeMap<u64, Until>) -> Resul
         interrupt::set_notice(format!(
             "the cluster keeps running job {ids}; see `shardctl job list`"
         ));
-        let mut views = all_jobs(client).await.map_err(lost_contact)?;
+        let mut views = poll_jobs(client).await?;
         views.retain(|view| pending.contains_key(&view.job));
-        let reshards = reshards_of(client, &views).await.map_err(lost_contact)?;
+        let reshards = reshards_of(client, &views).await?;
         for (job, until) in pending.clone() {
             let view = views.iter().find(|view| view.job == job);
             let view =
@@ -274,7 +307,7 @@ pub(crate) async fn follow(client: &Client, jobs: BTreeMap<u64, Until>) -> Resul
 /// Waits for the index jobs that are newer than job `after`, including those that begin meanwhile.
 pub(crate) async fn follow_index_jobs(client: &Client, mut after: u64) -> Result<(), CliError> {
     loop {
-        let mut views = all_jobs(client).await.map_err(lost_contact)?;
+        let mut views = poll_jobs(client).await?;
         views.retain(|view| view.job > after && view.job_type == "index");
         let Some(newest) = views.iter().map(|view| view.job).max() else {
             return Ok(());
@@ -293,6 +326,10 @@ pub(crate) async fn follow_index_jobs(client: &Client, mut after: u64) -> Result
 fn has_reached_goal(reshard: &ReshardView) -> bool {
     match reshard.goal {
         Goal::Ready => reshard.stage.starts_with("ready"),
+        // The stage follows the phase once the tables accept writes on their new side.
+        Goal::CutOver if reshard.is_migration => {
+            reshard.is_cut_over() && reshard.stage.starts_with("done")
+        }
         Goal::CutOver => reshard.is_cut_over(),
         // These goals are reached when the job has ended.
         Goal::RolledBack | Goal::Finished => false,
@@ -349,13 +386,29 @@ fn has_reached(
 mod tests {
     use super::*;
 
-    /// Returns the exit code, if any, when a provisioning job has copied `bytes` within the stall limit.
-    fn exit_code(state: &str, stage: &str, error: &str, bytes: u64) -> Option<u8> {
+    fn provisioning_job(state: &str, stage: &str, error: &str) -> JobView {
         let view = serde_json::json!({
             "job": 7, "job_type": "provision", "state": state, "description": "", "user": "dba",
             "started_at_ms": 1, "progress": stage, "bytes": [0, 9], "parts": [], "last_error": error,
         });
-        let mut view: JobView = serde_json::from_value(view).unwrap();
+        serde_json::from_value(view).unwrap()
+    }
+
+    #[test]
+    fn a_retry_that_clears_the_error_is_no_progress() {
+        let failing = provisioning_job("running", "copying", "refused");
+        let retrying = provisioning_job("running", "copying", "");
+        let start = Instant::now();
+        let mut last = LastProgress::new(&failing, start);
+        assert!(last.update(&failing, start + STALL_LIMIT * 8 / 10).is_ok());
+        assert!(last.update(&retrying, start + STALL_LIMIT * 9 / 10).is_ok());
+        let ended = last.update(&failing, start + STALL_LIMIT);
+        assert!(ended.is_err_and(|error| error.text.contains("refused")));
+    }
+
+    /// Returns the exit code, if any, when a provisioning job has copied `bytes` within the stall limit.
+    fn exit_code(state: &str, stage: &str, error: &str, bytes: u64) -> Option<u8> {
+        let mut view = provisioning_job(state, stage, error);
         let start = Instant::now();
         let mut last = LastProgress::new(&view, start);
         assert!(last.update(&view, start + STALL_LIMIT / 2).is_ok());

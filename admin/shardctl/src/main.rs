@@ -5,10 +5,12 @@
 
 mod cli;
 mod client;
+mod digest_details;
 mod interrupt;
 mod job_wait;
 mod output;
 mod password;
+mod query_log;
 mod replication;
 mod subcommands;
 mod summary;
@@ -116,12 +118,12 @@ async fn run(cli: &Cli) -> Result<u8, CliError> {
         Command::Table { verb } => subcommands::table::run(&client, verb).await,
         Command::Index { verb } => subcommands::index::run(&client, verb).await,
         Command::Rule { verb } => subcommands::rule::run(&client, verb).await,
-        Command::Advise { database, rules } => {
-            subcommands::advise::run(&client, database, rules.as_deref()).await
-        }
+        Command::Advise(args) => subcommands::advise::run(&client, args).await,
         Command::Reshard { verb } => subcommands::reshard::run(&client, verb).await,
         Command::Backup { verb } => subcommands::backup::run(&client, verb).await,
         Command::Restore(args) => subcommands::restore::run(client.format, args).await,
+        Command::Replay(args) => subcommands::replay::run(client.format, args).await,
+        Command::Stream { verb } => subcommands::stream::run(&client, verb).await,
         Command::Job { verb } => subcommands::job::run(&client, verb).await,
         Command::Proxy { verb } => subcommands::proxy::run(&client, verb).await,
         Command::User { verb } => subcommands::user::run(&client, verb).await,

@@ -114,6 +114,8 @@ fn describe(command: &AdminCommand) -> (Verb, String) {
         ),
         C::SetReshardLimits { job, limits } => describe_limits(*job, limits.paused),
         C::ControlJob { job, request } => describe_job(*job, *request),
+        C::EnableStream(_) => (switch(false), "the change stream".to_string()),
+        C::DisableStream {} => (switch(true), "the change stream".to_string()),
         C::Administrator(command) => describe_administrator(command),
         C::Backup(command) => describe_backup(command),
         C::Replication(command) => describe_replication(command),

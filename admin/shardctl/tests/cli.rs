@@ -108,6 +108,7 @@ fn job_commands_take_no_wait_and_global_options_are_listed_apart() {
         "reshard start",
         "shard add",
         "shard remove",
+        "stream enable",
     ];
     assert_eq!(waiting, expected);
 }

@@ -2,14 +2,18 @@
 
 use super::statistics::{LIMIT_DEFAULT, LIMIT_MAX};
 use super::{ApiError, ApiResult, App};
-use admin_types::statistics::{DeadlockHistory, DigestHistory, SlowHistory};
-use axum::Json;
+use crate::caller::Caller;
+use admin_types::statistics::{
+    ActivityHistory, DeadlockHistory, DigestHistory, HotKeyList, SlowHistory,
+};
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 use catalog::Rejected;
 use control::ClusterHistory;
 use meta_client::clock::now_ms;
 use serde::Deserialize;
+use stats::activity::ActivityLabels;
 use stats::history::{Selection, SlowOrder, TimeRange};
 use stats::{DigestId, DigestOrder};
 use utoipa::IntoParams;
@@ -17,7 +21,9 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
     OpenApiRouter::new()
+        .routes(routes!(get_activity_history))
         .routes(routes!(get_digest_history))
+        .routes(routes!(get_hot_keys))
         .routes(routes!(get_slow_history))
         .routes(routes!(get_deadlock_history))
 }
@@ -35,16 +41,20 @@ struct RangeParams {
 
 impl RangeParams {
     async fn read(&self, app: &App, selection: Selection) -> Result<ClusterHistory, ApiError> {
+        let range = self.parse()?;
+        Ok(app.controller.proxies().history(range, selection).await)
+    }
+
+    fn parse(&self) -> Result<TimeRange, ApiError> {
         let from = self.from.as_deref().unwrap_or("now-1h");
         let to = self.to.as_deref().unwrap_or("now");
         let range = TimeRange::parse(from, to, now_ms() / 1_000);
-        let range = range.map_err(|e| {
+        range.map_err(|e| {
             (
                 StatusCode::BAD_REQUEST,
                 Json(Rejected::Invalid(e.to_string()).into()),
             )
-        })?;
-        Ok(app.controller.proxies().history(range, selection).await)
+        })
     }
 }
 
@@ -73,8 +83,14 @@ async fn get_digest_history(
     } = range.read(&app, Selection::Digests).await?;
     let limit = params.limit.unwrap_or(LIMIT_DEFAULT).min(LIMIT_MAX);
     let digests = report.digests.sorted(params.order).into_iter().take(limit);
+    let catalog = app.controller.meta().watch().borrow().clone();
+    let tables = digests.clone().map(|digest| {
+        let tables = control::digest_tables::describe(&catalog, digest, &report.summary.markers);
+        (digest.id.to_string(), tables)
+    });
     Ok(Json(DigestHistory {
         coverage,
+        tables: tables.collect(),
         digests: digests.cloned().collect(),
         total: report.summary.stats,
         markers: report.summary.markers,
@@ -122,6 +138,36 @@ async fn get_slow_history(
     Ok(Json(SlowHistory {
         coverage: history.coverage,
         statements: history.slow,
+    }))
+}
+
+/// List the busiest sharding keys of a time range within the last hour.
+#[utoipa::path(get, path = "/v1/history/keys", params(RangeParams),
+    responses((status = 200, body = HotKeyList)))]
+async fn get_hot_keys(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+    Query(range): Query<RangeParams>,
+) -> ApiResult<HotKeyList> {
+    let range = range.parse()?;
+    Ok(Json(app.controller.hot_keys(range, caller.role).await))
+}
+
+/// Get the sampled active time of sessions in a time range.
+#[utoipa::path(get, path = "/v1/history/activity", params(RangeParams, ActivityLabels),
+    responses((status = 200, body = ActivityHistory)))]
+async fn get_activity_history(
+    State(app): State<App>,
+    Query(range): Query<RangeParams>,
+    Query(filter): Query<ActivityLabels>,
+) -> ApiResult<ActivityHistory> {
+    let history = range
+        .read(&app, Selection::activity(filter, "wait"))
+        .await?;
+    Ok(Json(ActivityHistory {
+        recorded_s: history.report.recorded_s(),
+        coverage: history.coverage,
+        activity: history.report.activity,
     }))
 }
 

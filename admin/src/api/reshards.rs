@@ -1,9 +1,10 @@
 //! `/v1/reshards`: progress and history of resharding jobs, and balancing advice.
 
 use super::{ApiResult, App, api_error};
+use crate::caller::Caller;
 use admin_types::reshard::{ReshardAdvice, ReshardView};
-use axum::Json;
 use axum::extract::State;
+use axum::{Extension, Json};
 use catalog::job_history::JobRecord;
 use catalog::{JobId, Reshard, State as MetaState};
 use std::time::Duration;
@@ -35,7 +36,12 @@ async fn list_reshard_history(State(app): State<App>) -> ApiResult<Vec<JobRecord
 
 /// Get the load and size of each table group by shard, with suggested moves.
 #[utoipa::path(get, path = "/v1/reshards/advice", responses((status = 200, body = Vec<ReshardAdvice>)))]
-async fn get_reshard_advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> {
+async fn get_reshard_advice(
+    State(app): State<App>,
+    Extension(caller): Extension<Caller>,
+) -> Json<Vec<ReshardAdvice>> {
+    let recent = stats::history::TimeRange::last_minutes(15, meta_client::clock::now_ms());
+    let keys = app.controller.hot_keys(recent, caller.role).await.keys;
     let loads = app.controller.proxies().partitions().await;
     let catalog = app.controller.meta().watch().borrow().clone();
     let sizes = app.controller.table_sizes(SIZES_TIMEOUT).await;
@@ -43,6 +49,7 @@ async fn get_reshard_advice(State(app): State<App>) -> Json<Vec<ReshardAdvice>> 
         &catalog,
         &loads,
         &sizes.unwrap_or_default(),
+        &keys,
     ))
 }
 
@@ -78,6 +85,8 @@ fn view(state: &MetaState, id: JobId, reshard: &Reshard) -> ReshardView {
             (true, _, false) => "preparing".to_string(),
         },
         adds_shard: !reshard.spec.joins.is_empty(),
+        is_migration: state.catalog.is_migration(&reshard.spec.tables),
+        missing_grants: progress.missing_grants,
         goal: reshard.spec.goal,
         limits: reshard.spec.limits.clone(),
         driver: driver.map(|i| i.name.clone()).unwrap_or_default(),

@@ -29,6 +29,7 @@ fn view(name: &str, user: &User) -> UserView {
         (policy.is_locked, "locked"),
         (policy.blocked_until_ms > now_ms, "blocked"),
         (policy.has_expired_password(now_ms), "password expired"),
+        (user.old_password.is_some(), "old password retained"),
         (policy.requires_tls, "requires TLS"),
     ];
     UserView {
@@ -56,9 +57,13 @@ fn grant_view(level: &GrantLevel, privileges: PrivilegeSet) -> GrantView {
             id.kind.keyword().to_lowercase(),
             id.name.table
         )),
-        GrantLevel::Global | GrantLevel::Database(_) => None,
+        GrantLevel::Column(name, column) => Some(format!("{} ({column})", name.table)),
+        GrantLevel::Global | GrantLevel::Database(_) | GrantLevel::Pattern(_) => None,
     };
-    let database = level.database().unwrap_or(EVERYWHERE).to_string();
+    let database = level
+        .database_or_pattern()
+        .unwrap_or(EVERYWHERE)
+        .to_string();
     GrantView {
         database,
         object,

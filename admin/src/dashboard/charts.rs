@@ -49,6 +49,7 @@ pub(super) struct TimeAxis<'a> {
 #[template(path = "chart.html")]
 struct Chart<'a> {
     title: &'a str,
+    is_stacked: bool,
     /// Each line's name and SVG.
     paths: Vec<(&'a str, String)>,
     /// From top to bottom.
@@ -212,20 +213,54 @@ impl<'a> TimeAxis<'a> {
 
     /// Renders a chart.
     pub(super) fn chart(&self, title: &str, unit: Unit, lines: &[Line]) -> String {
+        self.draw(title, unit, lines, None)
+    }
+
+    /// Renders a chart whose values are stacked, as one bar per step.
+    pub(super) fn stacked(&self, title: &str, unit: Unit, lines: &[Line]) -> String {
+        let mut sums = vec![0.0; self.steps().len()];
+        for (_, values) in lines {
+            for (sum, value) in sums.iter_mut().zip(values) {
+                *sum += value.unwrap_or(0.0);
+            }
+        }
+        self.draw(title, unit, lines, sums.into_iter().reduce(f64::max))
+    }
+
+    /// Draws a bar on each of the `heights`, which are between 0 and 1, and raises them.
+    fn bars(&self, values: &[Option<f64>], top: f64, heights: &mut [f64]) -> String {
+        let mut bars = String::new();
+        for ((step, value), height) in self.steps().iter().zip(values).zip(heights) {
+            let [left, right] = [step.from_s, step.to_s].map(|s| self.x(s as f64) * SIDE);
+            let lower = (1.0 - *height) * SIDE;
+            *height += value.unwrap_or(0.0) / top;
+            let upper = (1.0 - *height) * SIDE;
+            if upper < lower {
+                bars += &format!("M{left:.0} {lower:.0}V{upper:.0}H{right:.0}V{lower:.0}z");
+            }
+        }
+        format!(r#"<path class="bars" d="{bars}"/>"#)
+    }
+
+    fn draw(&self, title: &str, unit: Unit, lines: &[Line], stack_max: Option<f64>) -> String {
         let all = lines.iter().flat_map(|(_, values)| values.iter().flatten());
-        let top = axis_top(all.fold(0.0, |a, b| b.max(a)));
+        let top = axis_top(all.fold(stack_max.unwrap_or(0.0), |a, b| b.max(a)));
         let steps = self.steps();
         let xs = Vec::from_iter(
             steps
                 .iter()
                 .map(|s| self.x((s.from_s + s.to_s) as f64 / 2.0)),
         );
-        let draw = |values: &[Option<f64>]| {
+        let mut heights = vec![0.0; steps.len()];
+        let mut draw = |values: &[Option<f64>]| {
+            if stack_max.is_some() {
+                return self.bars(values, top, &mut heights);
+            }
             path(xs.iter().zip(values).map(|(x, v)| (*x, v.map(|v| v / top))))
         };
         let marker = |m: &Marker| {
             let class = match m.kind {
-                MarkerKind::SchemaChange => "schema",
+                MarkerKind::SchemaChange | MarkerKind::Setting => "schema",
                 MarkerKind::Cutover => "cutover",
                 MarkerKind::Failover => "failover",
             };
@@ -244,6 +279,7 @@ impl<'a> TimeAxis<'a> {
             }
         };
         let chart = Chart {
+            is_stacked: stack_max.is_some(),
             title,
             paths: lines
                 .iter()

@@ -70,11 +70,7 @@ fn regression(regression: &Regression<'_>) -> RegressionRow {
         id: regression.after.id.to_string(),
         text: formatting::shorten(&regression.after.text, TEXT_CHARS_MAX),
         database: regression.after.database.clone(),
-        causes: after
-            .main_causes()
-            .iter()
-            .map(|(cause, _)| cause.name())
-            .collect(),
+        causes: Vec::from_iter(regression.after.main_cause().map(|cause| cause.name())),
         factor: formatting::average(after.totals.mean_us(), before.totals.mean_us()),
         added: formatting::duration(regression.added_us),
         figures: figures([before, after]),

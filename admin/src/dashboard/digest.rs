@@ -32,6 +32,9 @@ type Subtotals = fn(&StatementStats) -> &BTreeMap<String, Subtotal>;
 struct Finding {
     name: &'static str,
     count: u64,
+    /// Their share of the digest's time.
+    percent: u64,
+    is_main: bool,
     /// The diagnosis of the latest such execution.
     example: Option<Diagnosis>,
 }
@@ -42,11 +45,14 @@ struct Page<'a> {
     layout: Layout,
     digest: &'a DigestView,
     findings: Vec<Finding>,
+    main_wait: Option<String>,
+    peak: Option<String>,
+    tables: Vec<Vec<String>>,
     charts: Vec<String>,
     facts: Vec<(&'static str, String)>,
     times: Vec<(&'static str, String)>,
     /// Each breakdown's title and rows.
-    breakdowns: [(&'static str, Vec<Share>); 3],
+    breakdowns: [(&'static str, Vec<Share>); 4],
     executions: Vec<Execution>,
 }
 
@@ -70,7 +76,9 @@ pub(super) async fn show(
         order: SlowOrder::Slowest,
         limit: SLOW_MAX,
     };
-    let (history, slow) = tokio::join!(
+    let page = PageRange::current();
+    let ((active, activity), history, slow) = tokio::join!(
+        super::activity::chart(&dashboard, &page, Some(id)),
         proxies.history(range, Selection::Digest(id)),
         proxies.history(range, slowest)
     );
@@ -90,17 +98,22 @@ pub(super) async fn show(
         ("min", totals.min_us),
         ("max", totals.max_us),
     ];
+    let catalog = dashboard.controller.meta().watch().borrow().clone();
     html(&Page {
         layout,
         digest,
-        findings: findings(stats, &history),
-        charts: draw(&history.report, stats),
+        main_wait: activity.main_wait(&id.to_string()),
+        peak: activity.peak(&id.to_string()),
+        findings: findings(digest, &history),
+        tables: control::digest_tables::describe(&catalog, digest, &history.report.summary.markers),
+        charts: [vec![active], draw(&history.report, stats)].concat(),
         facts: facts(totals),
         times: times
             .map(|(name, us)| (name, formatting::duration(us)))
             .into(),
         breakdowns: [
             ("Where the time goes", phases(totals)),
+            ("Time by plan kind", shares(&digest.details.kinds)),
             ("Time by shard", shares(&stats.shards)),
             ("Time by user", shares(&stats.users)),
         ],
@@ -108,19 +121,24 @@ pub(super) async fn show(
     })
 }
 
-fn findings(stats: &StatementStats, history: &ClusterHistory) -> Vec<Finding> {
+fn findings(digest: &DigestView, history: &ClusterHistory) -> Vec<Finding> {
     let finding = |(cause, count): (SlowCause, u64)| {
         let all = history.slow.iter().map(|slow| &slow.statement);
         let examples = all.filter(|s| s.diagnosis.as_ref().is_some_and(|d| d.cause == cause));
+        let us = digest.estimated_us(cause);
         Finding {
             name: cause.name(),
             count,
+            percent: formatting::percent(us, digest.stats.totals.total_us),
+            is_main: digest.main_cause() == Some(cause),
             example: examples
                 .max_by_key(|s| s.at_ms)
                 .and_then(|s| s.diagnosis.clone()),
         }
     };
-    stats.main_causes().into_iter().map(finding).collect()
+    let mut all = Vec::from_iter(digest.stats.causes.clone().into_iter().map(finding));
+    all.sort_by_key(|finding| Reverse(finding.percent));
+    all
 }
 
 /// One line for each of the shards or users that have the most time in `total`.
@@ -183,14 +201,10 @@ fn draw(report: &HistoryReport, total: &StatementStats) -> Vec<String> {
 
 fn facts(totals: &StatementTotals) -> Vec<(&'static str, String)> {
     let n = totals.count.max(1);
-    let errors = match totals.errors {
-        0 => "0".to_string(),
-        errors => format!("{}, last {}", formatting::count(errors), totals.last_error),
-    };
     vec![
         ("Executions", formatting::count(totals.count)),
         ("Total time", formatting::duration(totals.total_us)),
-        ("Errors", errors),
+        ("Errors", formatting::count(totals.errors)),
         ("Avg rows sent", formatting::average(totals.rows_sent, n)),
         (
             "Avg rows changed",

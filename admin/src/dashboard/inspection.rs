@@ -1,4 +1,4 @@
-//! The Inspection page: the report of the last inspection that was run from this proxy's dashboard.
+//! The Inspection page: the report of the cluster's latest inspection.
 
 use super::access::can_operate;
 use super::page::{Layout, html};
@@ -7,27 +7,8 @@ use admin_types::report::{Finding, Report, Severity};
 use askama::Template;
 use axum::extract::State;
 use axum::response::Response;
+use control::last_inspection::InspectionRun;
 use meta_client::clock::now_ms;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-#[derive(Clone)]
-struct InspectionRun {
-    at_ms: u64,
-    who: String,
-    report: Report,
-    /// Why the audit log has no record of the inspection, if it has none.
-    audit_error: Option<String>,
-}
-
-/// The last inspection, which all users see.
-#[derive(Default)]
-pub(super) struct LastInspection(Mutex<Option<InspectionRun>>);
-
-impl LastInspection {
-    fn lock(&self) -> MutexGuard<'_, Option<InspectionRun>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// The findings of one severity.
 struct FindingGroup {
@@ -54,9 +35,10 @@ impl Dashboard {
         let report = self.controller.inspect().await;
         let what = format!("ran an inspection: {}", report.severity());
         let audit_error = self.record_action(who, what).await.err();
-        *self.last_inspection.lock() = Some(InspectionRun {
+        let proxies = self.controller.proxies();
+        proxies.publish_inspection(&InspectionRun {
             at_ms: now_ms(),
-            who: who.to_string(),
+            who: Some(who.to_string()),
             report,
             audit_error,
         });
@@ -81,7 +63,8 @@ fn groups(report: &Report) -> Vec<FindingGroup> {
 }
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
-    let last = dashboard.last_inspection.lock().clone();
+    dashboard.controller.proxies().fetch_inspection().await;
+    let last = dashboard.controller.proxies().last_inspection();
     let mut page = Inspection {
         layout: dashboard.layout("Inspection", "/inspection"),
         can_operate: can_operate(),
@@ -92,7 +75,8 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     if let Some(run) = last {
         let at = formatting::timestamp(run.at_ms);
         let ago = formatting::ago(run.at_ms, now_ms());
-        page.origin = Some(format!("Run by {} at {at} ({ago}).", run.who));
+        let by = run.who.map_or(String::new(), |who| format!(" by {who}"));
+        page.origin = Some(format!("Run{by} at {at} ({ago})."));
         page.groups = groups(&run.report);
         page.audit_error = run.audit_error;
     }

@@ -50,6 +50,8 @@ struct Locks {
     live: String,
     /// Each deadlock with its time.
     deadlocks: Vec<(String, Deadlock)>,
+    /// The number of statements that failed with the deadlock error.
+    victims: u64,
 }
 
 fn state(client: &LockClient, wait: Option<&LockWaitView>) -> String {
@@ -138,12 +140,17 @@ pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
         .proxies()
         .history(PageRange::current().resolve(), Selection::Deadlocks);
     let (live, history) = tokio::join!(render_live(dashboard.clone()), history);
+    let proxies = dashboard.controller.proxies();
+    let all = proxies.more_history(&history, Selection::Digests).await;
+    let digests = all.report.digests.iter();
+    let victims = digests.map(|digest| digest.details.deadlocks());
     let deadlocks = history.report.deadlocks.into_iter();
     html(&Locks {
         layout: dashboard
             .layout("Running", "/running")
             .with_history(&history.coverage),
         live,
+        victims: victims.sum(),
         deadlocks: deadlocks
             .map(|d| (formatting::timestamp(d.at_ms), d))
             .collect(),

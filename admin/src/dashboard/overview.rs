@@ -1,11 +1,13 @@
-//! The Overview page: throughput, latency, errors, long-running statements and top digests.
+//! The Overview page: alerts and findings, then the load, long-running statements and top digests.
 
 use super::live::Snapshot;
 use super::page::{Layout, html};
+use super::problems::ClusterProblems;
 use super::running::{Row, rows};
 use super::time_range::PageRange;
 use super::{Dashboard, formatting, trends};
 use admin_types::shard::ShardHealth;
+use admin_types::stream::{StreamPhase, StreamView};
 use askama::Template;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -39,6 +41,7 @@ struct Overview {
 #[derive(Template)]
 #[template(path = "overview_live.html")]
 struct Live {
+    problems: ClusterProblems,
     tiles: Vec<Tile>,
     running: Vec<Row>,
     shard_errors: Vec<String>,
@@ -47,8 +50,12 @@ struct Live {
 
 pub(super) async fn show(State(dashboard): State<Dashboard>) -> Response {
     let range = PageRange::current();
-    let (snapshot, (trends, coverage)) =
-        tokio::join!(dashboard.snapshot(), trends::render(&dashboard, &range));
+    let proxies = dashboard.controller.proxies();
+    let (snapshot, (trends, coverage), ()) = tokio::join!(
+        dashboard.snapshot(),
+        trends::render(&dashboard, &range),
+        proxies.fetch_inspection()
+    );
     html(&Overview {
         layout: dashboard.layout("Overview", "/").with_history(&coverage),
         live: render_live(&dashboard, &snapshot),
@@ -68,13 +75,38 @@ fn render_live(dashboard: &Dashboard, snapshot: &Snapshot) -> String {
         let error = s.error.as_ref()?;
         Some(format!("shard {}: {error}", s.name))
     };
+    // Commits may wait for such a replica long before its alert fires.
+    let replicas = dashboard.controller.unreachable_replicas();
+    let mut tiles = tiles(snapshot, &shards);
+    tiles.extend(dashboard.controller.recent_stream().map(stream_tile));
     let live = Live {
-        tiles: tiles(snapshot, &shards),
+        problems: ClusterProblems::of(&dashboard.controller),
+        tiles,
         running,
-        shard_errors: shards.iter().filter_map(error).collect(),
+        shard_errors: shards.iter().filter_map(error).chain(replicas).collect(),
         secret: dashboard.logins.form_secret.clone(),
     };
     live.render().unwrap_or_default()
+}
+
+fn stream_tile(view: StreamView) -> Tile {
+    let retained = view.retained.map(|events| {
+        let age = formatting::span(events.age_s);
+        format!("{age} retained, {}", formatting::bytes(events.bytes))
+    });
+    Tile {
+        name: "Change stream lag",
+        value: match view.state {
+            StreamPhase::Running => view.lag_ms.map_or("unknown".into(), formatting::millis),
+            state => state.name().to_string(),
+        },
+        unit: "",
+        note: retained.unwrap_or_default(),
+        state: match view.state {
+            StreamPhase::Stopped => "critical",
+            _ => view.problem.map_or("", |_| "warning"),
+        },
+    }
 }
 
 fn sum(seconds: &[LoadSecond]) -> LoadTotals {

@@ -1,6 +1,7 @@
 //! The layout shared by all pages, and the simple login and message pages.
 
 use super::Dashboard;
+use super::problems::ClusterProblems;
 use super::time_range::{PRESETS, PageRange};
 use crate::api::ApiAccess;
 use admin_types::command::{AdminCommand, CommandRequest};
@@ -11,17 +12,20 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 
 /// Path and title of each page, in menu order.
-pub(super) const PAGES: [(&str, &str); 13] = [
+pub(super) const PAGES: [(&str, &str); 16] = [
     ("/", "Overview"),
+    ("/alerts", "Alerts"),
+    ("/inspection", "Inspection"),
+    ("/activity", "Activity"),
     ("/statements", "Slow SQL"),
     ("/running", "Running"),
+    ("/hot-keys", "Hot keys"),
+    ("/instances", "Instances"),
     ("/rules", "Traffic rules"),
-    ("/alerts", "Alerts"),
     ("/topology", "Topology"),
     ("/partitions", "Partitions"),
     ("/jobs", "Jobs"),
     ("/backups", "Backups"),
-    ("/inspection", "Inspection"),
     ("/transactions", "Transactions"),
     ("/settings", "Settings"),
     ("/audit", "Audit"),
@@ -42,6 +46,7 @@ pub(super) struct Layout {
     /// Path of the menu entry to highlight.
     pub(super) at: &'static str,
     pub(super) pages: &'static [(&'static str, &'static str)],
+    pub(super) problems: ClusterProblems,
     /// CSRF secret for forms.
     pub(super) secret: String,
     pub(super) has_login: bool,
@@ -63,6 +68,7 @@ impl Dashboard {
             title: title.into(),
             at,
             pages: &PAGES,
+            problems: ClusterProblems::of(&self.controller),
             secret: self.logins.form_secret.clone(),
             has_login: matches!(self.authentication.access, ApiAccess::Tokens(_)),
             role: super::access::role().name(),

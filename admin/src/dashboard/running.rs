@@ -21,6 +21,7 @@ pub(super) struct Row {
     pub(super) host: String,
     pub(super) database: String,
     pub(super) statement: String,
+    pub(super) transaction: Vec<String>,
     pub(super) time: String,
     pub(super) state: String,
     pub(super) runs: bool,
@@ -50,25 +51,30 @@ pub(super) fn rows(list: &SessionList, seconds: u64) -> Vec<Row> {
         (s.statement.is_some() || s.in_transaction || !s.pins.is_empty()) && s.seconds >= seconds
     };
     let mut chosen: Vec<_> = list.sessions.iter().filter(busy).collect();
-    chosen.sort_by_key(|s| std::cmp::Reverse((s.statement.is_some(), s.seconds)));
+    chosen
+        .sort_by_key(|s| std::cmp::Reverse((s.statement.is_some() || s.in_transaction, s.seconds)));
     chosen.into_iter().take(ROWS_MAX).map(row).collect()
 }
 
 fn row(session: &ClientSession) -> Row {
-    let mut state = Vec::new();
+    let mut state = Vec::from_iter(session.state.as_deref());
     if session.in_transaction {
         state.push("in transaction");
     }
     if !session.pins.is_empty() {
         state.push(&session.pins);
     }
+    let statement = session.statement.clone();
     Row {
         id: session.id,
         proxy: session.proxy.clone(),
         user: session.user.clone(),
         host: session.host.clone(),
         database: session.database.clone(),
-        statement: session.statement.clone().unwrap_or_default(),
+        statement: statement
+            .or(session.last_statement.clone())
+            .unwrap_or_default(),
+        transaction: session.transaction.clone(),
         time: formatting::span(session.seconds),
         state: state.join(", "),
         runs: session.statement.is_some(),

@@ -43,14 +43,13 @@ fn figures(statement: &SlowStatement) -> String {
     let parts = parts.iter().filter(|(us, _)| *us > 0);
     let mut parts =
         Vec::from_iter(parts.map(|(us, what)| format!("{} {what}", formatting::duration(*us))));
-    parts.push(format!(
-        "{} rows",
-        formatting::count(statement.rows_sent + statement.rows_changed)
+    parts.push(formatting::row_count(
+        statement.rows_sent + statement.rows_changed,
     ));
     parts.extend(
         statement
             .rows_examined()
-            .map(|n| format!("at least {} rows examined", formatting::count(n))),
+            .map(|n| format!("at least {} examined", formatting::row_count(n))),
     );
     parts.push(format!(
         "{} from the shards",

@@ -23,6 +23,9 @@ pub(super) struct Row {
     pub(super) database: String,
     /// The names of the diagnosed causes.
     pub(super) causes: Vec<&'static str>,
+    pub(super) has_lock_errors: bool,
+    pub(super) kind: String,
+    pub(super) observations: Vec<String>,
     /// The SVG of the total time per step.
     pub(super) sparkline: String,
     /// Percentage of the total time of all statements.
@@ -71,12 +74,10 @@ pub(super) async fn rows(
             id: d.id.to_string(),
             text: formatting::shorten(&d.text, TEXT_CHARS_MAX),
             database: d.database.clone(),
-            causes: d
-                .stats
-                .main_causes()
-                .iter()
-                .map(|(cause, _)| cause.name())
-                .collect(),
+            causes: Vec::from_iter(d.main_cause().map(|cause| cause.name())),
+            has_lock_errors: d.details.has_lock_errors(),
+            kind: d.details.kind().to_string(),
+            observations: d.details.observations(),
             sparkline: charts::sparkline(&Vec::from_iter(loads)),
             share: formatting::percent(
                 totals.total_us,
@@ -136,10 +137,10 @@ impl FilterParams {
     }
 
     fn matches(&self, digest_view: &DigestView) -> bool {
-        digest_view
-            .text
-            .to_lowercase()
-            .contains(&self.text.trim().to_lowercase())
+        let wanted = self.text.trim().to_lowercase();
+        let tags = digest_view.details.tags.iter().map(|tag| tag.decoded());
+        let mut texts = tags.chain([digest_view.text.clone()]);
+        texts.any(|text| text.to_lowercase().contains(&wanted))
             && (self.database.is_empty() || digest_view.database == self.database.trim())
             && (self.user.is_empty() || digest_view.stats.users.contains_key(self.user.trim()))
             && (self.shard.is_empty() || digest_view.stats.shards.contains_key(self.shard.trim()))

@@ -158,8 +158,7 @@ fn replication(replica: &InstanceView) -> (String, &'static str) {
     }
     let lag = match replica.lag_ms {
         None => "lag unknown".to_string(),
-        Some(ms) if ms < 1_000 => format!("lag {ms} ms"),
-        Some(ms) => format!("lag {}", formatting::duration(ms.saturating_mul(1_000))),
+        Some(ms) => format!("lag {}", formatting::millis(ms)),
     };
     match replica.semi_sync.as_deref() {
         Some("acknowledging") => (format!("semi-sync · {lag}"), "solid"),

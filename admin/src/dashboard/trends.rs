@@ -1,4 +1,4 @@
-//! The charts and top digests of the Overview page.
+//! The charts, digests, hot keys and changes of the Overview page.
 
 use super::charts::{self, Line, TimeAxis, Unit};
 use super::live::send_every;
@@ -8,6 +8,7 @@ use admin_types::statistics::Coverage;
 use askama::Template;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use catalog::administrator::AccessRole;
 use meta_client::clock::now_ms;
 use stats::history::{HistoryReport, MINUTE_S, Selection, TimeRange};
 use stats::{DigestOrder, LoadSecond, LoadTotals, SECONDS_MAX, StatementTotals};
@@ -30,6 +31,9 @@ struct Trends {
     /// Empty if there were no statements.
     charts: Vec<String>,
     rows: Vec<statements::Row>,
+    frequent: Vec<statements::Row>,
+    failing: Vec<statements::Row>,
+    hot_keys: Vec<String>,
     /// Time and text of the latest changes.
     markers: Vec<(String, String)>,
     query: String,
@@ -93,12 +97,12 @@ fn from_seconds(seconds: &[LoadSecond], range: TimeRange, report: &HistoryReport
         rate("slow", |load| load.slow),
         rate("failed", |load| load.errors),
     ];
-    draw(
-        &axis,
-        rate("QPS", |load| load.latency.count()),
-        latency,
-        problems,
-    )
+    let throughput = rate("QPS", |load| load.latency.count());
+    let mut charts = draw(&axis, throughput, latency, problems);
+    let opened = rate("all", |load| load.connections);
+    let failed = rate("failed logins", |load| load.failed_logins);
+    charts.push(axis.chart("New connections", Unit::PerSecond, &[opened, failed]));
+    charts
 }
 
 /// Draws from the recent seconds if they have all that the history has of the range. A restart loses them.
@@ -132,11 +136,24 @@ async fn load_charts(
 pub(super) async fn render(dashboard: &Dashboard, page: &PageRange) -> (String, Coverage) {
     let range = page.resolve();
     let proxies = dashboard.controller.proxies();
-    let (load, all) = tokio::join!(
+    let (active, keys, load, all) = tokio::join!(
+        async { super::activity::chart(dashboard, page, None).await.0 },
+        // A live section outlasts its login, so it shows only what every role may see.
+        dashboard.controller.hot_keys(range, AccessRole::Viewer),
         proxies.history(range, Selection::Load),
         proxies.history(range, Selection::Digests)
     );
-    let top = all.report.digests.sorted(DigestOrder::Time);
+    let mut listed = all.report.digests.sorted(DigestOrder::Time);
+    listed.truncate(DIGESTS);
+    let top_count = listed.len();
+    let mut frequent = all.report.digests.sorted(DigestOrder::Count);
+    frequent.truncate(DIGESTS);
+    listed.extend(frequent);
+    let by_errors = all.report.digests.sorted(DigestOrder::Errors).into_iter();
+    let failing = by_errors.filter(|d| d.stats.totals.errors > 0);
+    listed.extend(failing.take(DIGESTS));
+    let mut rows = statements::rows(dashboard, &all, &listed).await;
+    let hot_keys = keys.keys.iter().filter(|key| key.is_hot).take(DIGESTS);
     let markers = load.report.summary.markers.iter().rev().take(MARKERS_MAX);
     let mut trends = Trends {
         charts: Vec::new(),
@@ -144,7 +161,10 @@ pub(super) async fn render(dashboard: &Dashboard, page: &PageRange) -> (String, 
             .map(|m| (formatting::timestamp(m.at_ms), m.text.clone()))
             .collect(),
         query: page.query(),
-        rows: statements::rows(dashboard, &all, &top[..top.len().min(DIGESTS)]).await,
+        hot_keys: hot_keys.map(ToString::to_string).collect(),
+        failing: rows.split_off(2 * top_count),
+        frequent: rows.split_off(top_count),
+        rows,
     };
     if load.report.summary.stats.totals.count > 0 {
         // Without every proxy's history, its seconds would be missing too, after another timeout.
@@ -152,6 +172,7 @@ pub(super) async fn render(dashboard: &Dashboard, page: &PageRange) -> (String, 
             [] => load_charts(dashboard, range, &load.report).await,
             _ => from_history(&load.report),
         };
+        trends.charts.insert(0, active);
     }
     (trends.render().unwrap_or_default(), load.coverage)
 }

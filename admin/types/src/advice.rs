@@ -12,6 +12,33 @@ pub struct AdviceRequest {
     /// The text of a rules file to evaluate. Without it, the advisor chooses the rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_file: Option<String>,
+    /// The tables to shard. By default, those that are large or written most.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tables: Vec<String>,
+    /// Consent to rules under which a foreign key's CASCADE or SET NULL no longer runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drop_cascades: bool,
+    /// The workload, such as that of a query log. By default, what the proxies have recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digests: Option<Vec<RecordedDigest>>,
+}
+
+/// Number of digests that the advisor considers, the most frequent first.
+pub const ADVICE_DIGESTS_MAX: usize = 2_000;
+
+/// A statement digest and how often it ran.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RecordedDigest {
+    /// The current database; empty for none.
+    pub database: String,
+    /// The statement with `?` for its literals.
+    pub text: String,
+    /// True if `text` is only the beginning of the statement.
+    #[serde(default)]
+    pub is_truncated: bool,
+    /// Number of executions.
+    pub count: u64,
 }
 
 /// Sharding rules for a database, and their consequences.

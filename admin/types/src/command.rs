@@ -7,6 +7,7 @@ use crate::instance::ReplicationCommand;
 use crate::job::JobRequest;
 use crate::reshard::{ExternalServerOptions, LimitChange, ReshardOperation};
 use crate::shard::PostgresShardRequest;
+use crate::stream::StreamOptions;
 use crate::traffic::TrafficCommand;
 use crate::user::UserCommand;
 use catalog::ChangeResult;
@@ -165,6 +166,10 @@ pub enum AdminCommand {
         /// What the job is to do.
         request: JobRequest,
     },
+    /// Enables the change stream, or changes its retention.
+    EnableStream(StreamOptions),
+    /// Disables the change stream and deletes its events.
+    DisableStream {},
     /// Starts a backup job.
     #[serde(untagged)]
     Backup(BackupCommand),
@@ -224,6 +229,8 @@ impl AdminCommand {
             | AdminCommand::SetReshardGoal { .. }
             | AdminCommand::SetReshardLimits { .. }
             | AdminCommand::ControlJob { .. }
+            | AdminCommand::EnableStream(_)
+            | AdminCommand::DisableStream {}
             | AdminCommand::Backup(_)
             | AdminCommand::Administrator(_)
             | AdminCommand::Replication(_)

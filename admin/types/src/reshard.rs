@@ -66,6 +66,13 @@ pub enum ReshardOperation {
         /// The tables and their new rules.
         tables: Vec<TableRule>,
     },
+    /// Moves a whole database to an external server, with its stored objects and users.
+    Leave {
+        /// Database name.
+        database: String,
+        /// Name of the external server.
+        server: String,
+    },
     /// Applies a rules file: one job moves the tables that are placed differently, and the rules of tables
     /// that do not exist yet are declared.
     RulesFile {
@@ -85,7 +92,7 @@ impl ReshardOperation {
                 vec![table]
             }
             Self::Rules { tables } => tables.iter_mut().map(|rule| &mut rule.table).collect(),
-            Self::RulesFile { database, .. } => vec![database],
+            Self::RulesFile { database, .. } | Self::Leave { database, .. } => vec![database],
             Self::Drain { .. } | Self::Remove { .. } => Vec::new(),
         }
     }
@@ -101,7 +108,7 @@ pub struct TableRule {
     pub clause: String,
 }
 
-/// Options for tables that move between MySQL and MariaDB.
+/// Options for tables that move from or to an external server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ExternalServerOptions {
@@ -109,6 +116,9 @@ pub struct ExternalServerOptions {
     pub collations: BTreeMap<String, String>,
     /// Allow moving tables to an external server, where the proxies do not serve them.
     pub to_external: bool,
+    /// The views, routines, triggers and events that need not move, each as `name` or `database.name`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leave_behind: Vec<String>,
 }
 
 impl ExternalServerOptions {
@@ -184,6 +194,9 @@ pub struct ReshardAdvice {
     /// True if one shard holds much more than its share of the bytes.
     #[serde(default)]
     pub is_uneven_in_size: bool,
+    /// The hot keys of the last 15 minutes.
+    #[serde(default)]
+    pub hot_keys: Vec<crate::statistics::HotKey>,
 }
 
 /// One shard's share of a table group.
@@ -223,6 +236,12 @@ pub struct ReshardView {
     /// True if the job copies the reference tables to a new shard.
     #[serde(default)]
     pub adds_shard: bool,
+    /// True if the job moves tables from or to an external server.
+    #[serde(default)]
+    pub is_migration: bool,
+    /// The GRANT statements that the external server needs before the cutover.
+    #[serde(default)]
+    pub missing_grants: Vec<String>,
     /// The state that the job advances to without further commands.
     pub goal: Goal,
     /// Throttling and timeouts.

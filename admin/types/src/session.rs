@@ -33,10 +33,17 @@ pub struct ClientSession {
     pub seconds: u64,
     /// The running statement, if any, without literals unless `slow_log.values` is set.
     pub statement: Option<String>,
+    /// Likewise the last statement, if the session is idle in a transaction.
+    pub last_statement: Option<String>,
     /// True if a transaction is open.
     pub in_transaction: bool,
+    /// The latest finished statements of the open transaction, without literals.
+    #[serde(default)]
+    pub transaction: Vec<String>,
     /// Reasons why server connections are pinned to the session.
     pub pins: String,
+    /// What the running statement was last seen doing or waiting for.
+    pub state: Option<String>,
 }
 
 /// A proxy that did not reply.

@@ -2,6 +2,7 @@
 
 use crate::session::UnreachableProxy;
 use serde::{Deserialize, Serialize};
+use stats::activity::Activity;
 use stats::evidence::{LockClient, ObservedWait};
 use stats::history::{Deadlock, Marker, TimeRange};
 use stats::{DigestView, LoadSecond, SlowStatement, StatementStats, StatementTotals};
@@ -54,6 +55,64 @@ pub struct LoadList {
     pub stale: Option<String>,
 }
 
+/// The busiest sharding keys, merged from all proxies.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HotKeyList {
+    /// The hot keys, then the others; each by time.
+    pub keys: Vec<HotKey>,
+    /// The proxies whose statements are missing.
+    pub unreachable: Vec<UnreachableProxy>,
+}
+
+/// A sharding key's part in the reads or the writes of a table, estimated from samples.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HotKey {
+    /// DATABASE.TABLE.
+    pub table: String,
+    /// The key's columns, comma-separated.
+    pub columns: String,
+    /// Their values, if the caller may see them.
+    pub value: Option<String>,
+    /// The shard of the key's rows.
+    pub shard: String,
+    /// `reads` or `writes`.
+    pub access: String,
+    /// The number of statements.
+    pub statements: u64,
+    /// Their share of the table's reads or writes.
+    pub statements_percent: u64,
+    /// Their total time, in microseconds.
+    pub time_us: u64,
+    /// Its share of the time of the table's reads or writes.
+    pub time_percent: u64,
+    /// Some digests that used the key.
+    #[schema(value_type = Vec<String>)]
+    pub digests: Vec<stats::DigestId>,
+    /// True if the key has far more than an even share.
+    pub is_hot: bool,
+    /// For a hot key, where to move it, or why no move helps.
+    pub advice: String,
+    /// The command for that move, if the caller may see values.
+    pub command: Option<String>,
+}
+
+impl HotKey {
+    /// The columns with their values, or with `?`.
+    pub fn condition(&self) -> String {
+        let value = self.value.as_deref().unwrap_or("?");
+        format!("{} = {value}", self.columns)
+    }
+}
+
+impl std::fmt::Display for HotKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} on {} has ", self.condition(), self.shard)?;
+        write!(f, "{} % of the {} ", self.statements_percent, self.access)?;
+        write!(f, "of {}, ", self.table)?;
+        write!(f, "and {} % of their time", self.time_percent)
+    }
+}
+
 /// What the result of a history query covers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Coverage {
@@ -74,7 +133,10 @@ pub struct DigestHistory {
     pub total: StatementStats,
     /// The top digests in the requested order.
     pub digests: Vec<DigestView>,
-    /// Schema changes, cutovers and failovers, oldest first.
+    /// By digest id, a heading and then facts for each of its tables.
+    #[serde(default)]
+    pub tables: std::collections::BTreeMap<String, Vec<Vec<String>>>,
+    /// Changes of schemas and settings, cutovers and failovers, oldest first.
     pub markers: Vec<Marker>,
 }
 
@@ -85,6 +147,17 @@ pub struct SlowHistory {
     pub coverage: Coverage,
     /// The statements in the requested order. Of many in a short time, the slowest of each digest are stored.
     pub statements: Vec<SlowView>,
+}
+
+/// The active sessions of a time range.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ActivityHistory {
+    /// What the figures cover.
+    pub coverage: Coverage,
+    /// The active time.
+    pub activity: Activity,
+    /// The seconds of the range that have history, over which sessions are averaged.
+    pub recorded_s: u64,
 }
 
 /// The deadlocks of a time range.

@@ -147,7 +147,7 @@ fn at_level(
     let level = match table {
         Some(table) => GrantLevel::Table(TableName::new(&database, table)),
         None if database == EVERYWHERE => GrantLevel::Global,
-        None => GrantLevel::Database(database),
+        None => GrantLevel::of_databases(&database),
     };
     let possible = level.all_privileges().with(Privilege::GrantOption.into());
     let is_all = privileges.has_all(PrivilegeSet::ALL);

@@ -4,9 +4,9 @@
 //! An XA branch is applied as an ordinary transaction when it commits: a branch that stayed prepared in the
 //! replaying session could block later transactions with gap locks that it did not have on the source.
 
-use super::event::{CHECKSUM_LEN, EventReader, HEADER_LEN, LoggedStatement, Meaning, Unreplayable};
 use super::session;
 use base64::Engine;
+use catalog::stream::CHUNK_TABLE;
 use errors::number::{
     ER_BAD_DB_ERROR, ER_CANNOT_USER, ER_CANT_CREATE_USER_WITH_GRANT, ER_NO_SUCH_TABLE,
     ER_NONEXISTING_GRANT, ER_NONEXISTING_PROC_GRANT, ER_NONEXISTING_TABLE_GRANT,
@@ -17,6 +17,8 @@ use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::collections::HashMap;
 use wire::binlog::BinlogGtid;
+use wire::binlog::transactions::{EventReader, LoggedStatement, Meaning, Unreplayable};
+use wire::binlog::{CHECKSUM_LEN, HEADER_LEN};
 
 /// The session settings between logged statements.
 pub(crate) const SESSION: &str = "SET NAMES utf8mb4, autocommit = 0, sql_mode = '', timestamp = DEFAULT, \
@@ -128,6 +130,17 @@ pub(crate) fn is_account_statement(text: &[u8]) -> bool {
             | ["CREATE" | "ALTER" | "DROP" | "RENAME", "USER" | "ROLE", ..]
             | ["SET", "PASSWORD" | "DEFAULT", ..]
     )
+}
+
+/// Returns true for the table map of the change stream's events, which a logical base copy lacks.
+fn maps_stream_chunks(table_map: &[u8]) -> bool {
+    // Each name has its length before it, and a zero after it.
+    let names = table_map.get(ROWS_FLAGS_AT + 2..).unwrap_or_default();
+    let names = names
+        .split(|byte| *byte == 0)
+        .take(2)
+        .filter_map(|name| name.get(1..));
+    names.eq(["shardwright_sys", CHUNK_TABLE].map(str::as_bytes))
 }
 
 impl Replay {
@@ -264,7 +277,8 @@ impl Replay {
         if let Some((content, checksum)) = last.filter(|_| !is_last && self.reader.checksummed) {
             *checksum = crc32fast::hash(content).to_le_bytes();
         }
-        if self.branch.is_some() || self.treatment == Treatment::Apply {
+        let is_wanted = self.branch.is_some() || self.treatment == Treatment::Apply;
+        if is_wanted && !maps_stream_chunks(&self.table_maps) {
             self.emit(Step::Events([&self.table_maps[..], &self.rows].concat()));
         }
         self.rows.clear();

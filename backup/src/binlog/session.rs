@@ -1,7 +1,7 @@
 //! The session variables under which a logged statement ran.
 
-use super::event::LoggedStatement;
 use sql::literal::quote_string;
+use wire::binlog::transactions::LoggedStatement;
 use wire::{Malformed, Reader};
 
 /// The value of the count of updated databases if they are not listed.

@@ -2,7 +2,6 @@
 
 use super::context::JobContext;
 use super::manifest_writer::{ChunkWriter, FileWriter};
-use crate::binlog::event::{EventReader, MAGIC, Meaning};
 use crate::error::{BackupError, failed};
 use crate::manifest::StoredFile;
 use errors::number::ER_MASTER_FATAL_ERROR_READING_BINLOG;
@@ -10,6 +9,7 @@ use shard::{BinlogStream, ConnClass, GtidSet, ResumePoint, ServerConn, ShardErro
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
+use wire::binlog::transactions::{EventReader, MAGIC, Meaning};
 
 /// A cut's transactions are in the binlog already, so a server that only sends heartbeats lacks them.
 const IDLE_MAX: Duration = Duration::from_secs(60);

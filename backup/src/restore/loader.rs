@@ -1,7 +1,6 @@
 //! Loads one shard: runs its dump, and replays its binlog.
 
 use super::target::{RestoreTarget, clone_position};
-use crate::binlog::event::{self, MAGIC};
 use crate::binlog::replay::{self, Replay, STALE_GRANT, Step, binlog_statement};
 use crate::dump_format;
 use crate::error::{BackupError, failed, refused};
@@ -22,6 +21,7 @@ use shard::GtidSet;
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
 use supervisor::Backoff;
+use wire::binlog::transactions::{self, MAGIC};
 
 /// The size at which events are sent.
 const PACKET_BYTES: usize = 1 << 20;
@@ -105,7 +105,7 @@ pub(super) async fn load(
         let stopped =
             |error: &dyn std::fmt::Display| failed(format!("cannot replay {}: {error}", file.path));
         while !events.is_empty() {
-            let event = event::take(&mut events).ok_or_else(|| malformed(file))?;
+            let event = transactions::take(&mut events).ok_or_else(|| malformed(file))?;
             replay.read(event).map_err(|error| stopped(&error))?;
         }
         run_steps(&mut conn, replay.take_steps())

@@ -2,7 +2,6 @@
 
 use super::target::{connect, value};
 use super::{MetadataRecoveryOptions, handoff};
-use crate::binlog::event::{EventReader, Meaning};
 use crate::binlog::replay::is_account_statement;
 use crate::error::{BackupError, failed, refused};
 use crate::manifest::RestorePoint;
@@ -11,6 +10,7 @@ use ha::InstanceLogin;
 use ha::server::InstanceConn;
 use shard::{ConnClass, GtidSet, Login, ResumePoint, ServerConn};
 use std::rc::Rc;
+use wire::binlog::transactions::{EventReader, Meaning};
 
 /// The server id of the binlog reader.
 const SERVER_ID: u32 = 0xDFFF_FFFF;

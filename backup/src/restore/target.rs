@@ -4,13 +4,16 @@ use super::{base_of, handoff};
 use crate::error::{BackupError, failed, refused};
 use crate::restore_points::PointPlan;
 use catalog::backup::BackupMethod;
+use catalog::stream::CHUNK_TABLE;
 use catalog::{Catalog, ShardId, State};
 use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use ha::InstanceLogin;
 use ha::server::InstanceConn;
 use ha::snapshot::{account_names, user_databases};
 use mysql_async::prelude::{FromValue, Queryable};
-use shard::GtidSet;
+use shard::management_privileges::{PrivilegeShortfall, RESTORE};
+use shard::{GtidSet, HeldPrivileges};
+use sql::Flavor;
 use sql::literal::quote_string;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -35,12 +38,16 @@ pub(super) async fn connect(
     host: &str,
     port: u16,
 ) -> Result<InstanceConn, BackupError> {
+    let mut conn = log_in(login, host, port).await?;
+    conn.run(SESSION).await?;
+    Ok(conn)
+}
+
+async fn log_in(login: &InstanceLogin, host: &str, port: u16) -> Result<InstanceConn, BackupError> {
     let connected =
         tokio::time::timeout(CONNECT_TIMEOUT, InstanceConn::connect(login, host, port)).await;
     let connected = connected.map_err(failed).and_then(|conn| Ok(conn?));
-    let mut conn = connected.map_err(|error| error.on("cannot connect"))?;
-    conn.run(SESSION).await?;
-    Ok(conn)
+    connected.map_err(|error| error.on("cannot connect"))
 }
 
 /// Returns the first column of a query's first row; `None` without a row, or if the table is missing.
@@ -87,13 +94,16 @@ impl RestoreTarget {
             address.1
         );
         let checked = async {
-            let mut conn = connect(login, &address.0, address.1).await?;
+            let mut conn = log_in(login, &address.0, address.1).await?;
             if conn.mariadb != mariadb {
                 return refused(format!(
                     "the backup needs a {} server",
                     if mariadb { "MariaDB" } else { "MySQL" }
                 ));
             }
+            // The session settings already need one of the privileges.
+            check_privileges(&mut conn).await?;
+            conn.run(SESSION).await?;
             let case: Option<u8> = value(&mut conn, "SELECT @@lower_case_table_names").await?;
             if case != Some(catalog.lower_case_names.into()) {
                 return refused(format!(
@@ -215,6 +225,7 @@ impl RestoreTarget {
             "SET SESSION foreign_key_checks = 0",
             "DROP DATABASE IF EXISTS shardwright_move",
             "DELETE FROM shardwright_sys.reshard",
+            &format!("DROP TABLE IF EXISTS shardwright_sys.{CHUNK_TABLE}"),
             &format!("REPLACE INTO shardwright_sys.owner (cluster) VALUES ({cluster})"),
         ] {
             conn.run(sql).await?;
@@ -241,6 +252,17 @@ impl RestoreTarget {
 pub(super) async fn clone_position(conn: &mut InstanceConn) -> Result<GtidSet, BackupError> {
     let purged: Option<String> = value(conn, "SELECT @@global.gtid_purged").await?;
     purged.unwrap_or_default().parse().map_err(failed)
+}
+
+async fn check_privileges(conn: &mut InstanceConn) -> Result<(), BackupError> {
+    let version: Option<String> = value(conn, "SELECT VERSION()").await?;
+    let flavor = Flavor::from_version(&version.unwrap_or_default());
+    let grants: Vec<String> = conn.conn.query("SHOW GRANTS").await?;
+    let held = HeldPrivileges::parse(&grants);
+    match PrivilegeShortfall::of(&held, flavor, |feature| *feature == RESTORE) {
+        Some(shortfall) => refused(format!("the account {shortfall}")),
+        None => Ok(()),
+    }
 }
 
 async fn check_empty(conn: &mut InstanceConn) -> Result<(), BackupError> {

@@ -91,11 +91,14 @@ spec:
             - {name: config, mountPath: /etc/shardwright/config, readOnly: true}
             - {name: secrets, mountPath: /etc/shardwright/secrets, readOnly: true}
             - {name: cache, mountPath: /var/lib/shardwright}
+            - {name: spool, mountPath: /tmp}
             - {name: history, mountPath: /var/lib/shardwright-history}
             {{- with $values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
+        - name: spool # large transactions of the change stream
+          emptyDir: {}
         - name: cache
           emptyDir: {}
         {{- if not $values.persistence.enabled }}

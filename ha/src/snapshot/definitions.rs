@@ -4,6 +4,7 @@ use super::rows::{DumpedColumn, RowSource};
 use super::{SnapshotError, SnapshotPurpose};
 use crate::server::{InstanceConn, InstanceError};
 use catalog::TableName;
+use catalog::stream::CHUNK_TABLE;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use schema::exact_definition;
@@ -132,6 +133,9 @@ impl Definitions {
         let mut unversioned_bytes = 0;
         let is_backup = purpose == SnapshotPurpose::Backup;
         for (database, table, kind, engine, size) in listed {
+            if is_backup && database == "shardwright_sys" && table == CHUNK_TABLE {
+                continue;
+            }
             let name = TableName::new(database.as_str(), table.as_str());
             let is_transactional = match (kind.as_str(), engine.as_str()) {
                 ("VIEW", _) => {

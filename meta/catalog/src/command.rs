@@ -15,6 +15,7 @@ use crate::replication::{InstanceCommand, LeaderCommand};
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::routine::{RoutineId, StoredRoutine};
 use crate::silence::Silence;
+use crate::stream::StreamCommand;
 use crate::traffic::TrafficRule;
 use crate::user::AccountChange;
 use serde::{Deserialize, Serialize};
@@ -158,6 +159,8 @@ pub enum Command {
     Index(IndexCommand),
     /// Starts or advances a partition job, or sets the INTERVAL option of a table.
     Partition(PartitionCommand),
+    /// Changes the change stream.
+    Stream(StreamCommand),
     /// Starts a backup job.
     StartBackupJob(BackupJob),
     /// Ends a backup job.
@@ -271,6 +274,9 @@ pub enum Rejected {
     /// The job with this id has not completed on every shard.
     #[error("DDL job {0} has not completed on every shard")]
     Unfinished(u64),
+    /// The change needs a barrier in the change stream, and has none that can still commit.
+    #[error("the change was not marked in the change stream in time; try again")]
+    StaleBarrier,
     /// The change is invalid, for the given reason.
     #[error("{0}")]
     Invalid(String),
@@ -344,6 +350,7 @@ impl Command {
             }
             Command::Index(command) => command.audit_text()?,
             Command::Partition(command) => command.audit_text()?,
+            Command::Stream(command) => command.audit_text()?,
             Command::StartReshard(new) => new.text.clone(),
             Command::Reshard { job, step, .. } => step.audit_text(*job)?,
             Command::SetDefinitions { tables } => {

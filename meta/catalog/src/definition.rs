@@ -75,6 +75,22 @@ impl Column {
         is_text && !self.collation.is_empty() && !is_lossless
     }
 
+    /// Returns true for a generated column whose expression may name the column `other`.
+    fn may_read(&self, other: &str) -> bool {
+        let Some(Generated { expression, .. }) = &self.generated else {
+            return false;
+        };
+        // MySQL shows the expression with backslash escapes, and garbles other characters than ASCII.
+        let normal = |text: &str| text.replace('\\', "").to_ascii_lowercase();
+        if !other.is_ascii() {
+            !expression.is_ascii()
+        } else if expression.contains('`') {
+            normal(expression).contains(&format!("`{}`", normal(other).replace('`', "``")))
+        } else {
+            normal(expression).contains(&normal(other))
+        }
+    }
+
     /// Returns the first word of the type: `bigint` for `bigint(20) unsigned`.
     pub fn base_type(&self) -> &str {
         let mut words = self.data_type.split(|c: char| !c.is_ascii_alphanumeric());
@@ -105,7 +121,52 @@ pub struct UniqueKey {
     pub partial: Vec<String>,
 }
 
+/// A column of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct IndexedColumn<'k> {
+    /// The column name.
+    pub name: &'k str,
+    /// The number of leading characters, or bytes of a binary string, that are indexed; `None` for all.
+    pub prefix: Option<u32>,
+}
+
+impl<'k> IndexedColumn<'k> {
+    /// A column that is indexed in full.
+    pub fn whole(name: &'k str) -> Self {
+        Self { name, prefix: None }
+    }
+
+    /// Parses an item of [`UniqueKey::partial`]; `None` for an expression.
+    pub fn of_partial(part: &'k str) -> Option<Self> {
+        let (name, length) = part.strip_suffix(')')?.rsplit_once('(')?;
+        let prefix = Some(length.parse().ok()?);
+        Some(Self { name, prefix })
+    }
+}
+
 impl UniqueKey {
+    /// Returns the whole columns, followed by the prefixes. Expressions are left out.
+    pub fn parts(&self) -> impl Iterator<Item = IndexedColumn<'_>> {
+        let whole = self.columns.iter().map(|name| IndexedColumn::whole(name));
+        whole.chain(
+            self.partial
+                .iter()
+                .filter_map(|part| IndexedColumn::of_partial(part)),
+        )
+    }
+
+    /// Returns the column names of [`Self::parts`].
+    pub fn part_names(&self) -> Vec<String> {
+        self.parts().map(|part| part.name.to_string()).collect()
+    }
+
+    /// Returns true if a part of the key is an expression.
+    pub fn has_expression(&self) -> bool {
+        self.partial
+            .iter()
+            .any(|part| IndexedColumn::of_partial(part).is_none())
+    }
+
     /// Returns true if the key indexes the column in full. A prefix does not count, because different values
     /// may share it.
     pub fn has(&self, column: &str) -> bool {
@@ -294,6 +355,26 @@ impl Catalog {
 }
 
 impl TableDefinition {
+    /// Returns the primary key, if it consists of whole columns.
+    pub fn whole_primary_key(&self) -> Option<&UniqueKey> {
+        let mut keys = self.unique_keys.iter();
+        keys.find(|key| key.name == "PRIMARY" && key.partial.is_empty())
+    }
+
+    /// Returns these columns and all from which a server may compute them, in table order.
+    pub fn with_base_columns(&self, names: &[String]) -> Vec<&Column> {
+        let mut found = Vec::from_iter(names.iter().filter_map(|name| self.column(name)));
+        while let Some(base) = self.columns.iter().find(|base| {
+            found.iter().any(|column| column.may_read(&base.name)) && !found.contains(base)
+        }) {
+            found.push(base);
+        }
+        self.columns
+            .iter()
+            .filter(|column| found.contains(column))
+            .collect()
+    }
+
     /// Returns true if the table is known to have no primary key. False for views and for definitions that
     /// have only column names.
     pub fn lacks_primary_key(&self) -> bool {

@@ -13,6 +13,7 @@ use crate::reshard::Reshard;
 use crate::routine::StoredRoutine;
 use crate::shard::Shard;
 use crate::silence::Silence;
+use crate::stream::ChangeStream;
 use crate::table_record::TableRecord;
 use crate::traffic::TrafficRule;
 use crate::user::User;
@@ -66,6 +67,7 @@ pub(crate) struct StoredCatalog {
     backups: BackupState,
     #[serde(default)]
     administrators: BTreeMap<String, Administrator>,
+    stream: Option<ChangeStream>,
     format: Option<u32>,
 }
 
@@ -109,6 +111,7 @@ impl TryFrom<StoredCatalog> for Catalog {
             evacuated_zones: stored_catalog.evacuated_zones,
             backups: stored_catalog.backups,
             administrators: Arc::new(stored_catalog.administrators),
+            stream: stored_catalog.stream,
             format,
         };
         catalog.put_routines(stored_catalog.routines);

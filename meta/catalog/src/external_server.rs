@@ -1,10 +1,10 @@
-//! External servers: servers of the other flavor than the shards (MySQL next to MariaDB, or the reverse) that
-//! tables are moved from or to. They are not in [`Catalog::shards`], so operations on all shards skip them.
+//! External servers: MySQL or MariaDB servers outside the cluster that tables are moved from or to. They are
+//! not in [`Catalog::shards`], so operations on all shards skip them.
 
 use crate::command::Rejected;
 use crate::definition::TableDefinition;
 use crate::job::{NewJob, NewJobKind};
-use crate::model::{Catalog, Placement, Table};
+use crate::model::{Catalog, Placement, ShardId, Table};
 use crate::reshard::{CutoverSide, TableMove};
 use crate::shard::Shard;
 use crate::table_record::PlacementRecord;
@@ -45,9 +45,29 @@ impl Catalog {
     /// while it is there.
     pub fn external_server_of(&self, placement: &Placement) -> Option<&Shard> {
         match placement {
-            Placement::Single(shard) => self.external_servers.get(shard),
+            Placement::Single(shard) | Placement::View(shard) => self.external_servers.get(shard),
             _ => None,
         }
+    }
+
+    /// Returns true if one of the tables moves from or to an external server.
+    pub fn is_migration(&self, moves: &[TableMove]) -> bool {
+        moves
+            .iter()
+            .any(|moved| self.external_end_of(moved).is_some())
+    }
+
+    /// Returns the external server that a table or view moves from or to.
+    pub fn external_end_of(&self, moved: &TableMove) -> Option<ShardId> {
+        let server = |placement: &PlacementRecord| match placement {
+            PlacementRecord::Single(id) | PlacementRecord::View(id) => {
+                self.external_servers.contains_key(id).then_some(*id)
+            }
+            PlacementRecord::Reference | PlacementRecord::Sharded(_) => None,
+        };
+        server(&moved.before)
+            .or(server(&moved.after))
+            .filter(|_| moved.before != moved.after)
     }
 
     pub(crate) fn put_external_server(
@@ -92,7 +112,8 @@ impl Catalog {
         if let Some(job) = jobs.find(|j| j.progress().iter().any(|(s, _)| *s == external.id)) {
             return Err(Rejected::busy(job, name));
         }
-        let stays = |t: &Table| t.placement != Placement::Single(external.id);
+        let there = [Placement::Single(external.id), Placement::View(external.id)];
+        let stays = |t: &Table| !there.contains(&t.placement);
         self.tables_mut().retain(|_, t| stays(t));
         self.external_servers.remove(&external.id);
         self.removed_shards.insert(external.id, external);
@@ -118,7 +139,7 @@ impl Catalog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Command, ShardId, TableId, TableName};
+    use crate::{Command, TableId, TableName};
 
     fn put_shard(name: &str) -> Command {
         Command::PutShard {

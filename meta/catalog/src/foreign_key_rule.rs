@@ -87,12 +87,15 @@ pub struct ForeignKeyChanges {
     pub converted: Vec<KeyConversion>,
     /// The unique keys that the table gets because colocated keys reference them.
     pub parent_keys: Vec<UniqueKey>,
+    /// The table's keys that are not enforced in the cluster, and that an external server enforces again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restored: Vec<ForeignKey>,
 }
 
 impl ForeignKeyChanges {
     /// Returns true if nothing changes.
     pub fn is_empty(&self) -> bool {
-        self.converted.is_empty() && self.parent_keys.is_empty()
+        self.converted.is_empty() && self.parent_keys.is_empty() && self.restored.is_empty()
     }
 
     /// Given the keys on the shards in either state, returns those after the cutover or before it.
@@ -106,6 +109,13 @@ impl ForeignKeyChanges {
                 keys.push(conversion.before.clone());
             }
         }
+        keys.retain(|key| !self.restored.contains(key));
+        keys.extend(
+            self.restored
+                .iter()
+                .filter(|_| side == CutoverSide::After)
+                .cloned(),
+        );
         keys.sort_by(|a, b| a.name.cmp(&b.name));
         keys
     }
@@ -118,6 +128,8 @@ impl ForeignKeyChanges {
             unenforced.retain(|key| key.name != conversion.before.name);
             unenforced.extend(is_after.then(|| conversion.before.clone()));
         }
+        unenforced.retain(|key| !self.restored.contains(key));
+        unenforced.extend(self.restored.iter().filter(|_| !is_after).cloned());
         if record.options.unenforced_keys != unenforced {
             Arc::make_mut(&mut record.options).unenforced_keys = unenforced;
         }

@@ -4,12 +4,14 @@
 //! every node and proxy supports that format, and the catalog then records it. Until then, the catalog must
 //! serialize as the older versions expect: a new field is skipped while it has its default value.
 
+use crate::index_job::IndexCommand;
+use crate::job::Effect;
 use crate::{Catalog, Change, Command, Rejected};
 
 /// The format of a catalog to which no command has been applied yet.
 pub const NO_FORMAT: u32 = 0;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 6;
+pub const LATEST_FORMAT: u32 = 8;
 /// The oldest format that this version reads, and that a version beside it must support.
 pub const OLDEST_FORMAT: u32 = 6;
 
@@ -31,6 +33,19 @@ impl Change {
     }
 }
 
+/// Older versions would not maintain a global index on a prefix or a generated column.
+fn has_derived_index(effect: &Effect) -> bool {
+    let tables = match effect {
+        Effect::PutTable(table) => std::slice::from_ref(&**table),
+        Effect::PutTables(tables) => tables.as_slice(),
+        _ => return false,
+    };
+    let mut indexes = tables
+        .iter()
+        .flat_map(|table| &table.options.global_indexes);
+    indexes.any(|index| index.is_derived())
+}
+
 /// Explains that `who` cannot use a catalog of the given format.
 pub fn too_old(who: &str, supported: u32, format: u32) -> String {
     format!(
@@ -43,7 +58,24 @@ impl Command {
     /// return a new [`LATEST_FORMAT`].
     pub fn format(&self) -> u32 {
         match self {
+            Command::AdvanceJob { effect, .. } | Command::FinishJob { effect, .. }
+                if has_derived_index(effect) =>
+            {
+                7
+            }
+            Command::Index(IndexCommand::Attach(_, indexes))
+                if indexes.iter().any(|(index, _)| index.is_derived()) =>
+            {
+                7
+            }
+            Command::Accounts(changes)
+                if changes.iter().any(|change| change.action.needs_format_7()) =>
+            {
+                7
+            }
+            Command::Stream(_) => 8,
             Command::AsJobOwner { command, .. } => command.format(),
+            Command::StartReshard(job) if job.objects.is_some() => 7,
             Command::JobSteps(steps) => steps
                 .iter()
                 .map(Command::format)

@@ -2,11 +2,11 @@
 //! (docs/decisions/global-indexes.md).
 //!
 //! An index table is an ordinary catalog table in the database of its base table. Its primary key consists of
-//! the columns `k0`, `k1`, ..., with the types and collations of the unique key's columns. Then follow
+//! the columns `k0`, `k1`, ..., with the types and collations of the unique key's parts. Then follow
 //! [`OWNER_COLUMN`] and [`CONTENTION_COLUMN`].
 
 use crate::column_type::TypeParts;
-use crate::definition::{Column, UniqueKey};
+use crate::definition::{Column, IndexedColumn, TableDefinition, UniqueKey};
 use crate::{Catalog, SameName, Table, TableName};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -34,8 +34,14 @@ pub fn is_index_table(table: &str) -> bool {
 /// The global index of one unique key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GlobalIndex {
-    /// The base table's columns, in key order.
+    /// The base table's columns, in the order of [`UniqueKey::parts`].
     pub columns: Vec<String>,
+    /// The prefix lengths of the last columns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub prefixes: Vec<u32>,
+    /// For a key with generated columns, the types and expressions from which the entries were computed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub computed_from: Vec<String>,
     /// The name of the index table.
     pub table: String,
     /// Whether every row has its entry.
@@ -43,12 +49,81 @@ pub struct GlobalIndex {
 }
 
 impl GlobalIndex {
+    /// Describes a new index of `key`, whose entries go to `table`.
+    pub fn building(definition: &TableDefinition, key: &UniqueKey, table: String) -> Self {
+        Self {
+            columns: key.part_names(),
+            prefixes: key.parts().filter_map(|part| part.prefix).collect(),
+            computed_from: computed_from(definition, key),
+            table,
+            state: IndexState::Building,
+        }
+    }
+
     /// Returns true if this is the index of `key`.
     pub fn serves(&self, key: &UniqueKey) -> bool {
-        let mut pairs = self.columns.iter().zip(&key.columns);
-        key.partial.is_empty()
-            && self.columns.len() == key.columns.len()
-            && pairs.all(|(a, b)| a.is_name(b))
+        let mut pairs = self.columns.iter().zip(key.parts());
+        let prefixes = key.parts().filter_map(|part| part.prefix);
+        self.columns.len() == key.columns.len() + key.partial.len()
+            && !key.has_expression()
+            && prefixes.eq(self.prefixes.iter().copied())
+            && pairs.all(|(name, part)| name.is_name(part.name))
+    }
+
+    /// Returns true if the key has a prefix or a generated column.
+    pub(crate) fn is_derived(&self) -> bool {
+        !self.prefixes.is_empty() || !self.computed_from.is_empty()
+    }
+}
+
+/// See [`GlobalIndex::computed_from`].
+fn computed_from(definition: &TableDefinition, key: &UniqueKey) -> Vec<String> {
+    let describe = |column: &Column| {
+        let expression = column
+            .generated
+            .as_ref()
+            .map_or("", |g| g.expression.as_str());
+        format!("{} {} {expression}", column.data_type, column.collation)
+    };
+    definition
+        .generation_inputs(key)
+        .into_iter()
+        .map(describe)
+        .collect()
+}
+
+impl IndexedColumn<'_> {
+    /// Returns the column with the type that holds just its indexed part.
+    pub fn as_entry(self, definition: &TableDefinition) -> Option<Column> {
+        let mut column = definition.column(self.name)?.clone();
+        if let Some(length) = self.prefix {
+            let base = match column.base_type() {
+                base @ ("char" | "varchar" | "binary" | "varbinary") => base,
+                base if base.ends_with("text") => "varchar",
+                base if base.ends_with("blob") => "varbinary",
+                _ => return Some(column),
+            };
+            column.data_type = format!("{base}({length})");
+        }
+        Some(column)
+    }
+}
+
+impl TableDefinition {
+    /// Returns the generated columns of `key`, and those from which they are computed.
+    pub fn generation_inputs(&self, key: &UniqueKey) -> Vec<&Column> {
+        let mut names = key.part_names();
+        names.retain(|name| self.column(name).is_some_and(|c| c.generated.is_some()));
+        self.with_base_columns(&names)
+    }
+
+    /// Returns the columns whose changes the global index of `key` must follow. An index on a prefix is built
+    /// in primary key order, so a row with a new primary key could slip past the build.
+    pub fn index_inputs(&self, key: &UniqueKey) -> Vec<&Column> {
+        let primary = self.whole_primary_key().filter(|_| !key.partial.is_empty());
+        let mut names = key.part_names();
+        names.extend(primary.into_iter().flat_map(UniqueKey::part_names));
+        self.with_base_columns(&names)
     }
 }
 
@@ -95,7 +170,6 @@ impl ValueClass {
     pub fn of(column: &Column) -> Option<ValueClass> {
         let parts = TypeParts::of(column);
         Some(match parts.base {
-            _ if column.generated.is_some() => return None,
             _ if parts.integer_bounds().is_some() => ValueClass::Number,
             "decimal" | "bit" | "year" => ValueClass::Number,
             "binary" | "varbinary" => ValueClass::Bytes,
@@ -110,7 +184,8 @@ impl ValueClass {
 impl Table {
     /// Returns how one of the table's unique keys is enforced.
     pub fn uniqueness(&self, key: &UniqueKey) -> Uniqueness<'_> {
-        let has_all = |columns: &Vec<String>| columns.iter().all(|c| key.has(c));
+        let has = |column: &String| key.parts().any(|part| column.is_name(part.name));
+        let has_all = |columns: &Vec<String>| columns.iter().all(has);
         let id = self.auto_increment.as_ref();
         if self.sharding().is_none_or(|s| key.has_all(&s.key)) {
             Uniqueness::Local
@@ -136,12 +211,14 @@ impl Table {
 
     /// Returns true if only a proxy may assign the column, because it checks the new value on other shards.
     pub fn is_globally_unique_column(&self, column: &str) -> bool {
-        self.definition.unique_keys.iter().any(|key| {
-            key.has(column)
-                && !matches!(
-                    self.uniqueness(key),
-                    Uniqueness::Local | Uniqueness::Trusted
-                )
+        let mut keys = self.definition.unique_keys.iter();
+        keys.any(|key| match self.uniqueness(key) {
+            Uniqueness::Local | Uniqueness::Trusted => false,
+            Uniqueness::Sequence => key.has(column),
+            Uniqueness::Indexed(_) | Uniqueness::Unindexed => {
+                let inputs = self.definition.index_inputs(key);
+                inputs.iter().any(|input| input.name.is_name(column))
+            }
         })
     }
 
@@ -186,7 +263,7 @@ impl Catalog {
     }
 
     /// Returns `table` without the TRUST UNIQUE lists that have lost a column, and without the global indexes
-    /// that no key needs or whose entries have other types or collations than its columns.
+    /// that no key needs or whose entries have other types, collations or expressions than its columns.
     pub fn without_outdated_options(&self, mut table: Table) -> Table {
         let exists = |column: &String| table.definition.column(column).is_some();
         let trusted = &mut Arc::make_mut(&mut table.options).trusted_unique;
@@ -194,12 +271,16 @@ impl Catalog {
         let fits = |index: &GlobalIndex| {
             let mut keys = table.indexed_keys();
             let entries = self.index_table(&table, index).map(|t| &t.definition);
-            let is_same = |(at, name): (usize, &String)| {
+            let is_same = |(at, part): (usize, IndexedColumn<'_>)| {
                 let entry = entries.and_then(|e| e.column(&entry_column(at)));
-                let both = entry.zip(table.definition.column(name));
+                let both = entry.zip(part.as_entry(&table.definition));
                 both.is_some_and(|(a, b)| a.data_type == b.data_type && a.collation == b.collation)
             };
-            keys.any(|key| index.serves(key)) && index.columns.iter().enumerate().all(is_same)
+            keys.any(|key| {
+                index.serves(key)
+                    && index.computed_from == computed_from(&table.definition, key)
+                    && key.parts().enumerate().all(is_same)
+            })
         };
         table.without_indexes(|index| !fits(index))
     }

@@ -1,9 +1,11 @@
 //! DDL and import jobs: catalog changes that take several steps and track their progress per shard.
 
 mod ownership;
+mod streamed;
 mod table_access;
 
 pub use ownership::{JobLease, JobState, JobTransition, JobType};
+pub use streamed::StreamedDdl;
 pub use table_access::{AlterStage, TableAccess};
 
 use crate::index_job::IndexJob;
@@ -103,6 +105,9 @@ pub struct DdlJob {
     /// Set for an ALTER TABLE that buffers statements while it needs the table for itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<TableAccess>,
+    /// Set while the change stream is on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streamed: Option<Arc<StreamedDdl>>,
 }
 
 /// The phase of a DDL job. Only a job that builds global indexes or changes partitions has another than the
@@ -200,6 +205,7 @@ impl NewJob {
             shards: Vec::from_iter(shards.clone().map(|s| (s, ShardProgress::Pending))),
             phase: DdlPhase::Applying,
             access,
+            streamed: None,
         };
         let kind = match self.kind {
             NewJobKind::Ddl(statement) => JobKind::Ddl(ddl(statement, None)),

@@ -14,6 +14,7 @@ use crate::reshard::Reshard;
 use crate::routine::Routines;
 use crate::shard::Shard;
 use crate::silence::Silence;
+use crate::stream::ChangeStream;
 use crate::table_options::TableOptions;
 use crate::traffic::TrafficRule;
 use crate::user::User;
@@ -276,6 +277,9 @@ pub struct Catalog {
     /// The administrators, by login name.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub administrators: Arc<BTreeMap<String, Administrator>>,
+    /// The change stream, if it is enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stream: Option<ChangeStream>,
     /// The highest [format](crate::format) of any applied command; 0 before the first one.
     pub format: u32,
 }

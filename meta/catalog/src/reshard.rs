@@ -20,6 +20,7 @@ use crate::external_server::Translation;
 use crate::foreign_key_rule::ForeignKeyChanges;
 use crate::job::JobId;
 use crate::model::{AutoIncrement, Catalog, GroupId, Placement, ShardId, Table, TableName};
+use crate::object_move::{ObjectMoves, TriggerChange};
 use crate::shard::Shard;
 use crate::table_options::TableOptions;
 use crate::table_record::{PlacementRecord, TableRecord};
@@ -41,7 +42,7 @@ pub struct TableMove {
     /// The AUTO_INCREMENT column before the cutover, for a rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_increment_before: Option<AutoIncrement>,
-    /// Set if the table moves from or to an external server.
+    /// Set if the table moves between MySQL and MariaDB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub translation: Option<Arc<Translation>>,
     /// The options of the new sharding rule. The cutover adapts the global indexes itself.
@@ -56,6 +57,9 @@ pub struct TableMove {
     /// Set if the table is copied for an ALTER TABLE.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<Rebuild>,
+    /// Set if a table with triggers moves from or to an external server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub triggers: Option<Arc<TriggerChange>>,
 }
 
 /// One of the two states of a table that a job changes.
@@ -82,7 +86,8 @@ impl CutoverSide {
         self.select(Self::After, Self::Before)
     }
 
-    pub(crate) fn select<T>(self, before: T, after: T) -> T {
+    /// Returns the value for this side.
+    pub fn select<T>(self, before: T, after: T) -> T {
         match self {
             Self::Before => before,
             Self::After => after,
@@ -134,6 +139,7 @@ impl TableMove {
             options_before: options,
             foreign_keys: ForeignKeyChanges::default(),
             rebuild: None,
+            triggers: None,
         }
     }
 
@@ -174,6 +180,9 @@ pub struct NewReshard {
     /// Whether whole tables are copied, or only the rows that change shards.
     #[serde(default, skip_serializing_if = "ReshardMethod::is_table_swap")]
     pub method: ReshardMethod,
+    /// Set if tables move from or to an external server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub objects: Option<Arc<ObjectMoves>>,
 }
 
 impl NewReshard {
@@ -392,6 +401,9 @@ pub struct ReshardProgress {
     pub killed_transactions: u32,
     /// The current blocker or the last error; empty if there is none.
     pub last_error: String,
+    /// The GRANT statements that an external server needs before the cutover.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub missing_grants: Vec<String>,
     /// Time of this report, in Unix milliseconds.
     pub at_ms: u64,
 }
@@ -424,7 +436,7 @@ impl Reshard {
 impl Catalog {
     pub(crate) fn start_reshard(&mut self, new: &NewReshard) -> Result<(), Rejected> {
         let names: Vec<TableName> = new.tables.iter().map(|t| t.name.clone()).collect();
-        if names.is_empty() && new.leaves.is_empty() {
+        if names.is_empty() && !new.changes_shards() {
             return Err(Rejected::Invalid("there is nothing to move".to_string()));
         }
         self.check_unlocked(&names)?;
@@ -504,6 +516,10 @@ impl Catalog {
         if let Some(c) = moved.conversion() {
             record.definition = side.select(&c.before, &c.after).clone();
         }
+        if let Some(change) = &moved.triggers {
+            Arc::make_mut(&mut record.definition).triggers =
+                side.select(&change.before, &change.after).clone();
+        }
         moved.foreign_keys.apply(known, &mut record, side);
         self.put_record(record)
     }
@@ -530,7 +546,7 @@ impl Catalog {
         }
     }
 
-    /// Starts a job that copies the reference tables to a new shard. Returns false if there are none to copy.
+    /// Starts a job that copies the reference tables to a new shard. Returns false if it needs none.
     pub(crate) fn start_join(&mut self, shard: &Shard) -> Result<bool, Rejected> {
         let all = self.tables.values();
         let all: Vec<_> = all
@@ -538,7 +554,8 @@ impl Catalog {
             .cloned()
             .collect();
         let (views, tables): (Vec<_>, Vec<_>) = all.into_iter().partition(|t| t.is_view());
-        if tables.is_empty() && views.is_empty() {
+        // The change stream needs the job's cutover, at which it starts to read the shard.
+        if tables.is_empty() && views.is_empty() && !self.is_streaming() {
             return Ok(false);
         }
         if let Some(why) = tables.iter().find_map(|t| join_obstacle(t)) {
@@ -553,6 +570,7 @@ impl Catalog {
             goal: Goal::CutOver,
             limits: ReshardLimits::default(),
             method: ReshardMethod::TableSwap,
+            objects: None,
         })?;
         Ok(true)
     }

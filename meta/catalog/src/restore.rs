@@ -16,6 +16,8 @@ impl State {
     pub fn without_proxies(self, point_ms: u64) -> State {
         let mut catalog = self.catalog;
         catalog.failover_leader = 0;
+        // Consumers may have events from after the restore point.
+        catalog.stream = None;
         catalog.backups.restored_ms = Some(point_ms);
         for job in catalog.jobs.values_mut() {
             job.owner = FORMER_OWNER;

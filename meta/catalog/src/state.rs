@@ -12,6 +12,7 @@ use crate::model::{Catalog, TableId};
 use crate::replication::CopyProgress;
 use crate::reshard::ReshardProgress;
 use crate::sequence::{SequenceClaim, SequenceGrant, SequenceHolders};
+use crate::stream::{ChangeStreamState, StreamBarrier};
 use crate::table_record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -94,6 +95,9 @@ pub enum Change {
         table: Box<TableRecord>,
         /// The next AUTO_INCREMENT value, if the metadata service generates the table's values.
         next: Option<u64>,
+        /// Set while the change stream is on.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        barrier: Option<StreamBarrier>,
     },
     /// Records an administrator's decision on an in-doubt transaction before it is executed. Affects only the
     /// audit log.
@@ -214,6 +218,9 @@ pub struct State {
     /// The progress of unfinished provisioning and backup jobs, for display.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub provisioning: BTreeMap<JobId, CopyProgress>,
+    /// The last error of the change stream's producer, for display.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub stream_error: String,
     /// Recent jobs, including unfinished ones.
     pub job_history: JobHistory,
     /// Number of changes applied so far.
@@ -291,17 +298,28 @@ impl State {
                 draining,
             } => self.drain(*incarnation, *draining)?,
             Change::Fence(f) => self.fence(f)?,
-            Change::FinishImport { job, table, next } => {
+            Change::FinishImport {
+                job,
+                table,
+                next,
+                barrier,
+            } => {
                 let name = table.name.clone();
                 let job = *job;
                 let effect = Effect::PutTable(table.clone());
-                self.change_catalog(&Command::FinishJob { job, effect }, who, at_ms)?;
+                let finish = Command::FinishJob { job, effect }.with_barrier(barrier.clone());
+                self.change_catalog(&finish, who, at_ms)?;
                 if let (Some(next), Some(imported)) = (next, self.catalog.tables.get(&name)) {
                     self.sequences.insert(imported.id.0, *next);
                 }
             }
             Change::ResolveTransaction { .. } | Change::RecordAction(_) => {}
-            Change::ReportJobError { job, error } => self.job_history.record_error(*job, error),
+            Change::ReportJobError { job, error } => match self.catalog.active_stream() {
+                Some(stream) if stream.job == *job => {
+                    self.stream_error = error.chars().take(AUDIT_CHARS_MAX).collect()
+                }
+                _ => self.job_history.record_error(*job, error),
+            },
             Change::ReportReshardProgress { job, progress } => {
                 let running = &self.catalog.reshards;
                 self.reshards.retain(|id, _| running.contains_key(id));
@@ -341,6 +359,9 @@ impl State {
         history.record_provisioning(&change);
         history.record_backups(&change);
         self.provisioning.retain(|job, _| next.has_copy_job(*job));
+        if next.stream.is_none() {
+            self.stream_error.clear();
+        }
         self.catalog = next;
         Ok(())
     }
@@ -351,6 +372,10 @@ impl State {
             return Err(Rejected::Invalid(why.to_string()));
         }
         let empty = std::mem::replace(self, state.clone());
+        if let Some(stream) = &mut self.catalog.stream {
+            let reason = "the metadata was imported, and may lack later schema changes".to_string();
+            stream.state = ChangeStreamState::Stopped { reason };
+        }
         if empty.last_incarnation > 0 {
             self.incarnations = empty.incarnations;
             self.requests = empty.requests;

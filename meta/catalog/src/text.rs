@@ -3,7 +3,7 @@
 //! Source: MariaDB "Collations", verified against a server by `tests/compare`. A `_bin` collation compares
 //! code points and ignores trailing spaces unless its name contains `nopad`. The case-insensitive collations
 //! listed here agree on printable ASCII: letters are equal regardless of case, and all other characters are
-//! distinct. Other characters, such as accented ones, fold differently in each collation, so their weights
+//! distinct. Accented and control characters fold differently in each collation, so their weights
 //! are fetched from a server ([`weights`]).
 
 pub mod weights;
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 /// The comparison rules of a string column's collation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TextRule {
-    /// ASCII letters compare case-insensitively. Non-ASCII strings cannot be routed without their weights.
+    /// ASCII letters compare case-insensitively. Only printable ASCII is routed without its weights.
     pub fold_ascii: bool,
     /// Trailing spaces are ignored (PAD SPACE).
     pub pad_space: bool,
@@ -78,18 +78,21 @@ impl TextRule {
         })
     }
 
+    /// Returns true if only a server's weights tell which strings equal `value`.
+    pub fn needs_weights(self, value: &[u8]) -> bool {
+        self.fold_ascii && !value.iter().all(|b| weights::PRINTABLE.contains(b))
+    }
+
     /// Returns `value` without the differences that the collation ignores, or the reason why it cannot be
     /// routed.
     pub fn canonical(self, value: &[u8]) -> Result<Vec<u8>, &'static str> {
+        if self.needs_weights(value) {
+            return Err("it has characters other than printable ASCII, \
+                        whose case folding depends on the collation");
+        }
         let mut out = value.to_vec();
         if self.fold_ascii {
-            if !value.iter().all(|b| (0x20..0x7f).contains(b)) {
-                return Err("it has characters other than printable ASCII, \
-                            whose case folding depends on the collation");
-            }
             out.make_ascii_uppercase();
-        } else if self.pad_space && value.iter().any(|b| *b < 0x20) {
-            return Err("it has control characters, which sort below padding spaces");
         }
         if self.pad_space {
             let len = out.iter().rposition(|b| *b != b' ').map_or(0, |i| i + 1);
@@ -97,6 +100,12 @@ impl TextRule {
         }
         Ok(out)
     }
+}
+
+/// Returns true if a canonical string extends `start`, and yet sorts before it under PAD SPACE.
+pub(crate) fn sorts_below_padding(text: &[u8], start: &[u8]) -> bool {
+    let rest = text.strip_prefix(start).unwrap_or_default();
+    rest.iter().find(|b| **b != b' ').is_some_and(|b| *b < b' ')
 }
 
 /// The set of characters that a column's character set can represent.

@@ -4,13 +4,17 @@ mod change;
 mod grants;
 mod host;
 mod login_policy;
+mod pattern;
 mod privilege;
+mod verifiers;
 
 pub use change::{AccountAction, AccountChange, AccountRefusal};
 pub use grants::{GrantLevel, Grants};
 pub use host::{ANY_HOST, UserName};
 pub use login_policy::{LoginOption, LoginPolicy};
+pub use pattern::{DatabasePattern, is_reserved_name};
 pub use privilege::{Privilege, PrivilegeSet, UnknownPrivilege};
+pub use verifiers::Verifiers;
 
 use crate::Catalog;
 use crate::command::Rejected;
@@ -18,7 +22,6 @@ use crate::read_preference::ReadPreference;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use utoipa::ToSchema;
 
 /// The database name that stands for all databases in a grant.
 pub const EVERYWHERE: &str = "*";
@@ -38,39 +41,6 @@ pub const VIRTUAL_DATABASE: &str = "shardwright";
 
 /// Maximum length of a user name, in characters (MariaDB's limit).
 const NAME_CHARS_MAX: usize = 80;
-/// Maximum number of verifiers per password: one for each authentication plugin.
-const VERIFIERS_MAX: usize = 2;
-/// Maximum length of a verifier, in bytes.
-const VERIFIER_BYTES_MAX: usize = 256;
-
-/// The hashes that a password is verified against: `*HEX` for mysql_native_password and
-/// `$5$rounds=...$salt$hash` for caching_sha2_password. The password itself is never stored.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(transparent)]
-pub struct Verifiers(pub Vec<String>);
-
-impl std::fmt::Debug for Verifiers {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("(verifiers)")
-    }
-}
-
-impl Verifiers {
-    /// Validates the number and format of the verifiers.
-    pub fn check(&self) -> Result<(), Rejected> {
-        let native = |v: &str| {
-            let hex = v.strip_prefix('*').unwrap_or_default();
-            hex.len() == 40 && hex.bytes().all(|b| b.is_ascii_hexdigit())
-        };
-        let crypt = |v: &str| v.starts_with("$5$") && v.len() <= VERIFIER_BYTES_MAX && v.is_ascii();
-        let fine = self.0.iter().all(|v| native(v) || crypt(v));
-        if fine && (1..=VERIFIERS_MAX).contains(&self.0.len()) {
-            return Ok(());
-        }
-        let why = "the password must be given as the hash that `shardwright hash-password` prints";
-        Err(Rejected::Invalid(why.into()))
-    }
-}
 
 /// Validates a user name.
 pub fn check_name(name: &str) -> Result<(), Rejected> {
@@ -93,6 +63,9 @@ pub fn check_name(name: &str) -> Result<(), Rejected> {
 pub struct User {
     /// Password verifiers. Without any, nobody can log in.
     pub password: Verifiers,
+    /// The password that RETAIN CURRENT PASSWORD has kept valid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_password: Option<Verifiers>,
     #[serde(default, skip_serializing_if = "Grants::is_empty")]
     privileges: Grants,
     /// The host part, unless it is `%`.
@@ -119,6 +92,7 @@ impl User {
     fn new(password: Verifiers) -> Self {
         Self {
             password,
+            old_password: None,
             privileges: Grants::default(),
             host: None,
             is_role: false,

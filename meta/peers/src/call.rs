@@ -13,13 +13,18 @@ mod polls;
 mod sessions;
 mod statistics;
 
-pub use commits::{CommitsRequest, HoldCommits, ReleaseCommits};
-pub use counters::{Counters, CountersRequest, FAILING_TASK, POOL_STATES, UNORDERED_IDS};
+pub use commits::{
+    CommitsRequest, HoldCommits, LockCommits, LockStage, ReleaseCommits, UnlockCommits,
+    WriteGateBusy,
+};
+pub use counters::{
+    Counters, CountersRequest, FAILING_TASK, IDLE_TRANSACTION_S, POOL_STATES, UNORDERED_IDS,
+};
 pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
 pub use key_updates::{KeyUpdate, KeyUpdateEnded, KeyUpdatesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
 pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
-pub use polls::{PollRequest, PollTask};
+pub use polls::{InspectionRequest, PollRequest, PollTask, SharedInspection};
 pub use sessions::{BlockedReshard, SessionView, SessionsRequest};
 pub use statistics::{
     DigestsRequest, LoadRequest, PartitionsRequest, SlowLogRequest, ThreadAddress,
@@ -80,6 +85,8 @@ pub enum PeerCall {
     Slow(SlowLogRequest),
     /// Read the recent load history.
     Load(LoadRequest),
+    /// Read the top sharding keys of a time range.
+    Keys(stats::history::TimeRange),
     /// Read the load per partition.
     Partitions(PartitionsRequest),
     /// Query the statement history.
@@ -90,6 +97,12 @@ pub enum PeerCall {
     Log(LogFilterRequest),
     /// Ask whether a poll of the shards can be skipped.
     Poll(PollRequest),
+    /// Read the latest inspection.
+    Inspection(InspectionRequest),
+    /// Block all writes.
+    LockCommits(LockCommits),
+    /// Unblock all writes.
+    UnlockCommits(UnlockCommits),
 }
 
 /// The reply to a [`PeerCall`].
@@ -129,6 +142,8 @@ pub enum PeerReply {
     Slow(Vec<SlowStatement>),
     /// To [`PeerCall::Load`].
     Load(Vec<LoadSecond>),
+    /// To [`PeerCall::Keys`].
+    Keys(stats::top_keys::TableKeys),
     /// To [`PeerCall::Partitions`].
     Partitions(Vec<(PartitionKey, PartitionLoad)>),
     /// To [`PeerCall::History`]: `None` if the history's disk is too slow.
@@ -139,6 +154,12 @@ pub enum PeerReply {
     Log(LogFilterResult),
     /// To [`PeerCall::Poll`].
     Poll(bool),
+    /// To [`PeerCall::Inspection`]: `None` if the proxy has no newer one.
+    Inspection(Option<SharedInspection>),
+    /// To [`PeerCall::LockCommits`].
+    LockCommits(Result<(), WriteGateBusy>),
+    /// To [`PeerCall::UnlockCommits`]: false if the lock has expired.
+    UnlockCommits(bool),
 }
 
 /// A request type together with its reply type.
@@ -214,6 +235,10 @@ rpc!(Counters(CountersRequest) -> Counters, idempotent: true);
 rpc!(Contenders(ContendersRequest) -> Vec<Contender>, idempotent: true);
 rpc!(Commits(CommitsRequest) -> Vec<String>, idempotent: true);
 rpc!(ReleaseCommits(ReleaseCommits) -> Option<Vec<String>>, idempotent: true);
+rpc!(
+    LockCommits(LockCommits) -> Result<(), WriteGateBusy>, idempotent: true, wait: LockCommits::WRITE_TIME_MAX
+);
+rpc!(UnlockCommits(UnlockCommits) -> bool, idempotent: true);
 rpc!(KeyUpdate(KeyUpdate) -> (), idempotent: true);
 rpc!(KeyUpdateEnded(KeyUpdateEnded) -> (), idempotent: true);
 rpc!(KeyUpdates(KeyUpdatesRequest) -> Vec<KeyUpdate>, idempotent: true);
@@ -221,9 +246,11 @@ rpc!(ExcludeIds(ExcludeIds) -> Option<IdExclusion>, idempotent: true);
 rpc!(AbortVictim(AbortVictim) -> bool, idempotent: true);
 rpc!(Log(LogFilterRequest) -> LogFilterResult, idempotent: true);
 rpc!(Poll(PollRequest) -> bool, idempotent: true);
+rpc!(Inspection(InspectionRequest) -> Option<SharedInspection>, idempotent: true);
 rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);
 rpc!(Slow(SlowLogRequest) -> Vec<SlowStatement>, idempotent: true);
 rpc!(Load(LoadRequest) -> Vec<LoadSecond>, idempotent: true);
+rpc!(Keys(stats::history::TimeRange) -> stats::top_keys::TableKeys, idempotent: true);
 rpc!(Partitions(PartitionsRequest) -> Vec<(PartitionKey, PartitionLoad)>, idempotent: true);
 rpc!(History(HistoryQuery) -> Option<Box<HistoryReport>>, idempotent: true, wait: Duration::from_secs(3));
 rpc!(ThreadClients(ThreadClientsRequest) -> Vec<(ThreadAddress, LockClient)>, idempotent: true);

@@ -3,7 +3,7 @@
 mod monitor;
 pub(crate) mod shared_poll;
 
-use crate::call::{PeerCall, PeerReply, PollTask, Rpc};
+use crate::call::{PeerCall, PeerReply, PollTask, Rpc, SharedInspection};
 use crate::client::{Outgoing, OutgoingCall};
 use crate::config::{CALLS_MAX, PeersConfig, REPLY_BYTES_MAX};
 use crate::error::{CallRefused, PeerError};
@@ -115,6 +115,7 @@ pub(crate) struct Inner {
     outgoing_permits: Semaphore,
     responsiveness: Mutex<Responsiveness>,
     clean_polls: Mutex<BTreeMap<PollTask, CleanPoll>>,
+    inspection: Mutex<SharedInspection>,
     /// The runtime that owns the connections, regardless of the calling thread.
     runtime: Handle,
 }
@@ -139,6 +140,7 @@ impl Peers {
             outgoing: Outgoing::new(identity.clone()),
             outgoing_permits: Semaphore::new(CALLS_MAX),
             responsiveness: Mutex::default(),
+            inspection: Mutex::default(),
             clean_polls: Mutex::default(),
             runtime: Handle::current(),
             config,

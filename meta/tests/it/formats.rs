@@ -347,7 +347,8 @@ fn proposals_serialize_as_in_the_fixture() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_refuses_files_of_another_format_version() {
-    for format in [FIXTURE_FORMAT - 1, FIXTURE_FORMAT + 1] {
+    let latest = FIXTURE_FORMAT + catalog::format::LATEST_FORMAT - catalog::format::OLDEST_FORMAT;
+    for format in [FIXTURE_FORMAT - 1, latest + 1] {
         let data_dir = TempDir::new("other-format");
         restore(&data_dir.0, format, None);
         let started = MetaNode::embedded(&data_dir.0).await;

@@ -53,7 +53,7 @@ area! {
         "This statement type is not supported through the proxy; connect to the shard directly (SHOW SHARDS \
          lists the addresses)";
 
-    /// COM_SHUTDOWN, COM_BINLOG_DUMP and similar protocol commands address a single server.
+    /// COM_SHUTDOWN, COM_REFRESH and similar protocol commands address a single server.
     ServerCommand { command: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "{command} is not supported through the proxy; connect to the shard directly (SHOW SHARDS lists the \
          addresses)";

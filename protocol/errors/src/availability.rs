@@ -91,8 +91,7 @@ area! {
         "User {user} has reached the per-user limit of {max} connections from this worker to shard {shard} \
          (pool.connections_per_user_percent), and none became free within pool.wait_ms";
 
-    /// An external server runs a different product than the shards (MySQL in a MariaDB cluster, or the
-    /// reverse). Statements could behave differently there, so the proxy does not route any to it. The
+    /// An external server is attached only to migrate tables, so the proxy routes no statement to it. The
     /// statement had no effect.
     OnExternalServer { server: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "The statement uses a table on external server {server}; move the table to the shards first \

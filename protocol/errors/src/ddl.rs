@@ -359,6 +359,38 @@ area! {
          {seconds} s; nothing was changed. Retry the statement when that session has finished, or run KILL \
          {session}";
 
+    /// While the change stream is on, writes to a table and to related tables wait from the start of a schema
+    /// change to its end, even if the job is paused. They fail after `proxy.cutover_wait_ms`.
+    WritesHeld { table: String, job: u64 } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
+        "Lock wait timeout exceeded: DDL job {job} on {table} holds writes until it is in the change stream. \
+         Retry later; if SHOW DDL JOBS lists it as paused, run shardctl job resume {job}";
+
+    /// Consumers of the change stream get a statement only when all shards have applied it.
+    CancelWhileStreaming { job: u64 } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "DDL job {job} may have changed some shards, which the change stream cannot express; complete it \
+         with shardctl job resume {job}, or run shardctl stream disable first";
+
+    /// The change stream needs the table before its rows, so the proxy must create and fill it in two steps.
+    /// It cannot with OR REPLACE, foreign keys, `information_schema`, or in a prepared statement.
+    SelectWhileStreaming { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This CREATE TABLE ... SELECT is not supported while the change stream is on; create {table}, and \
+         fill it with INSERT ... SELECT";
+
+    /// A replica repeats ALTER TABLE, and would compute other values for the existing rows.
+    DefaultWhileStreaming = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "While the change stream is on, a new column cannot have a nondeterministic default; add it without \
+         one, set the default, and UPDATE the existing rows";
+
+    /// Events run inside a server, where proxies cannot hold their writes.
+    EventWhileStreaming { table: String, event: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "Cannot change {table} while the change stream is on, because the event {event} may write to it \
+         meanwhile; run ALTER EVENT ... DISABLE first, and enable it afterwards";
+
+    /// A schema change marks its place in the binlog of every shard, even of those that lack its table.
+    StreamNeedsShard { shard: String } = ER_UNKNOWN_ERROR, Unavailable, Later:
+        "While the change stream is on, a schema change needs all shards, and {shard} is down; nothing was \
+         changed. Retry later";
+
     /// Another session ran CANCEL DDL JOB while this statement was in progress.
     JobCancelled = ER_UNKNOWN_ERROR, Aborted, Statement:
         "The DDL job was cancelled by another session; run the statement again if it is still needed";

@@ -14,9 +14,11 @@ mod code;
 pub mod docs;
 mod name_list;
 mod obstacle;
+pub mod redaction;
 
 mod admin;
 mod availability;
+mod change_stream;
 mod ddl;
 mod insert;
 mod login;
@@ -39,6 +41,7 @@ mod write;
 pub use admin::AdminError;
 pub use area::Entry;
 pub use availability::AvailabilityError;
+pub use change_stream::ChangeStreamError;
 pub use class::{ErrorClass, Retry};
 pub use code::{Code, number};
 pub use ddl::DdlError;
@@ -76,6 +79,7 @@ areas! {
     Prepare(PrepareError),
     Setting(SettingError),
     Admin(AdminError),
+    ChangeStream(ChangeStreamError),
     Login(LoginError),
     Privilege(PrivilegeError),
     Session(SessionError),

@@ -101,7 +101,7 @@ obstacles! {
     DuplicateColumn { column: String }: "column {column} appears twice in the sharding key";
 
     /// A unique key without the sharding key needs a global index. The proxy writes the index entries, so it
-    /// must be able to copy the key's whole values, and to see every change of them.
+    /// must be able to copy the key's values, and to see every change of them.
     UnindexableKey { key: String, columns: String, why: String }:
         "unique key {key} lacks the sharding key and cannot have a global index, because {why}; add the \
          sharding key to it, or, if the application guarantees uniqueness, add TRUST UNIQUE ({columns}) to \

@@ -22,6 +22,11 @@ area! {
     InvokerUnchecked { object: String, why: &'static str } = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
         "Access denied to {object}, which has SQL SECURITY INVOKER: {why}";
 
+    /// The user has privileges only on some columns of a table, and no shard can check them for this
+    /// statement.
+    ColumnsUnchecked { table: String, why: &'static str } = ER_COLUMNACCESS_DENIED_ERROR, Denied, No:
+        "Access denied to table '{table}', whose column privileges cannot be checked: {why}";
+
     /// The operation requires a global privilege. `ALL PRIVILEGES` stands for a superuser.
     GlobalPrivilegeDenied { privilege: &'static str, what: String }
         = ER_SPECIFIC_ACCESS_DENIED_ERROR, Denied, No:
@@ -62,6 +67,10 @@ area! {
     /// GRANT names a procedure or function that does not exist.
     GrantOnMissingRoutine { routine: String } = ER_SP_DOES_NOT_EXIST, Mistake, No:
         "Cannot grant privileges on the {routine}: it does not exist";
+
+    /// GRANT names a column that the table does not have.
+    GrantOnMissingColumn { column: String, table: String } = ER_BAD_FIELD_ERROR, Mistake, No:
+        "Unknown column '{column}' in '{table}'";
 
     /// GRANT or REVOKE on a database names a privilege that exists only on `*.*`.
     GlobalPrivilegeOnDatabase = ER_WRONG_USAGE, Mistake, No:

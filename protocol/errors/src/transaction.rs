@@ -120,6 +120,23 @@ area! {
     SnapshotUnavailable { why: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
         "Cannot take a consistent snapshot of all shards: {why}; retry the transaction";
 
+    /// SHOW MASTER STATUS and FLUSH TABLES WITH READ LOCK wait until the change stream has every commit.
+    StreamEndUnknown { why: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
+        "Cannot determine the change stream's position: {why}; see `shardctl stream status`";
+
+    /// FLUSH TABLES WITH READ LOCK lasts 10 seconds at most, and holds only the writes of clients.
+    ReadLockLost { why: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
+        "The snapshot under FLUSH TABLES WITH READ LOCK may not match its binlog position: {why}; \
+         discard it, run UNLOCK TABLES, and start again";
+
+    /// The session has run FLUSH TABLES WITH READ LOCK.
+    WriteUnderReadLock = ER_CANT_UPDATE_WITH_READLOCK, Unsupported, No:
+        "Can't execute the query because you have a conflicting read lock; run UNLOCK TABLES first";
+
+    /// As on a server, a session with table locks cannot take the read lock.
+    ReadLockUnderLockTables = ER_LOCK_OR_ACTIVE_TRANSACTION, Unsupported, No:
+        "Cannot run FLUSH TABLES WITH READ LOCK under LOCK TABLES; run UNLOCK TABLES first";
+
     /// A transaction ID contains random bytes, and the operating system's random number generator failed.
     NoTransactionId = ER_ERROR_DURING_COMMIT, Internal, Later:
         "Cannot generate a distributed transaction ID, because the operating system returned no random \

@@ -58,8 +58,7 @@ area! {
     DuplicateEntry { value: String, key: String } = ER_DUP_ENTRY, Mistake, No:
         "Duplicate entry '{value}' for key '{key}'";
 
-    /// The key lacks the sharding key, and has a column prefix, an expression or a type that a global index
-    /// does not support.
+    /// The key lacks the sharding key, and has an expression or a type that a global index does not support.
     UnenforceableKey { key: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "Unique key {key} of {table} cannot be enforced across shards; drop it, or add the sharding key";
 
@@ -78,6 +77,12 @@ area! {
     GlobalIndexMode { table: String, mode: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This write changes a global unique index of {table}, which transaction mode {mode} cannot commit \
          atomically; use mode auto, or declare the key with TRUST UNIQUE";
+
+    /// The shards update their rows in parallel, so a consumer of the change stream could get the row that
+    /// takes the value before the row that releases it.
+    UniqueValuePassed { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This statement passes a unique value of {table} to a row on another shard, which the change stream \
+         cannot order; update the rows in separate statements";
 
     /// The duplicate row may be on another shard than the new row would be. The statement then runs on that
     /// shard, which works only if the proxy knows which row a single server would change, and how.

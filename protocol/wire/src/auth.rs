@@ -18,7 +18,7 @@ fn sha1(parts: &[&[u8]]) -> [u8; 20] {
     out
 }
 
-fn sha256(parts: &[&[u8]]) -> [u8; 32] {
+pub(crate) fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     let mut ctx = Context::new(&SHA256);
     parts.iter().for_each(|p| ctx.update(p));
     let mut out = [0; 32];

@@ -1,31 +1,38 @@
-//! Binlog event parsing, limited to what is needed to identify changed rows.
+//! Binlog events. Parsing is limited to what is needed to identify changed rows.
 //!
 //! Sources: MySQL "Replication Protocol" and "Binary Log Event"; MariaDB "Replication Protocol" for its own
 //! events. Only selected columns of the before and after images are decoded; callers that need whole rows
 //! query the server.
 
 mod decimal;
+mod head;
+mod status;
 mod table_map;
+pub mod transactions;
 mod values;
+mod writer;
 
 pub use decimal::Decimal;
+pub use head::EventHead;
+pub use status::status_variables;
 pub use table_map::TableMap;
 pub use values::{BinlogDate, BinlogTime, FieldValue};
+pub use writer::{EventGroup, EventStamp, NewEvent};
 
 use crate::command::ClientCommand;
 use crate::packet::put_packet_parts;
 use crate::read::{Malformed, Reader};
 
 /// Length of an event header, in bytes.
-const HEADER_LEN: usize = 19;
+pub const HEADER_LEN: usize = 19;
 /// Length of the checksum that follows an event, in bytes.
-const CHECKSUM_LEN: usize = 4;
+pub const CHECKSUM_LEN: usize = 4;
 /// Additional header bytes of a LOAD DATA event compared with other query events.
 const LOAD_HEAD_LEN: usize = 13;
 /// Event flag: generated for the reader and not stored in any binlog file.
 const ARTIFICIAL: u16 = 0x20;
-/// The code of MySQL's COM_BINLOG_DUMP_GTID.
-const DUMP_GTID: u8 = 0x1e;
+/// Offset of the event type in a header.
+const KIND_OFFSET: usize = 4;
 /// Flag of COM_BINLOG_DUMP_GTID: the request has a GTID set.
 const THROUGH_GTID: u16 = 4;
 /// Offset of the first event in a binlog file.
@@ -34,6 +41,7 @@ pub const FIRST_EVENT_OFFSET: u32 = 4;
 mod kind {
     pub(super) const QUERY: u8 = 2;
     pub(super) const ROTATE: u8 = 4;
+    pub(super) const FORMAT_DESCRIPTION: u8 = 15;
     pub(super) const XID: u8 = 16;
     /// LOAD DATA in a statement-based binlog.
     pub(super) const EXECUTE_LOAD_QUERY: u8 = 18;
@@ -41,6 +49,7 @@ mod kind {
     pub(super) const INCIDENT: u8 = 26;
     pub(super) const HEARTBEATS: [u8; 2] = [27, 41];
     pub(super) const MYSQL_GTID: u8 = 33;
+    pub(super) const PREVIOUS_GTIDS: u8 = 35;
     pub(super) const XA_PREPARE: u8 = 38;
     /// Version 1 row events, also used by MariaDB: write, update, delete.
     pub(super) const ROWS_1: std::ops::RangeInclusive<u8> = 23..=25;
@@ -51,6 +60,7 @@ mod kind {
     /// MySQL: a compressed transaction.
     pub(super) const TRANSACTION_PAYLOAD: u8 = 40;
     pub(super) const MARIADB_GTID: u8 = 162;
+    pub(super) const GTID_LIST: u8 = 163;
     /// MariaDB: compressed query and row events.
     pub(super) const COMPRESSED: std::ops::RangeInclusive<u8> = 165..=171;
 }
@@ -139,6 +149,15 @@ pub enum RowChange {
     Delete,
 }
 
+/// Whether an image shows a row before or after its change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowImage {
+    /// The row that is updated or deleted.
+    Before,
+    /// The row that an insert or update leaves.
+    After,
+}
+
 /// A row event: the changed rows of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rows<'a> {
@@ -162,8 +181,7 @@ pub fn put_dump(out: &mut Vec<u8>, server_id: u32, file: &[u8], position: u32) {
     ClientCommand::BinlogDump.put(out, &[&body]);
 }
 
-/// Appends MySQL's COM_BINLOG_DUMP_GTID, which streams every transaction that is not in `known`.
-pub fn put_dump_gtid(out: &mut Vec<u8>, server_id: u32, known: &[UuidRanges<'_>]) {
+fn encode_gtids(known: &[UuidRanges<'_>]) -> Vec<u8> {
     let mut set = (known.len() as u64).to_le_bytes().to_vec();
     for (uuid, ranges) in known {
         set.extend_from_slice(&uuid.to_be_bytes());
@@ -173,7 +191,13 @@ pub fn put_dump_gtid(out: &mut Vec<u8>, server_id: u32, known: &[UuidRanges<'_>]
             set.extend_from_slice(&last.saturating_add(1).to_le_bytes());
         }
     }
-    let mut head = vec![DUMP_GTID];
+    set
+}
+
+/// Appends MySQL's COM_BINLOG_DUMP_GTID, which streams every transaction that is not in `known`.
+pub fn put_dump_gtid(out: &mut Vec<u8>, server_id: u32, known: &[UuidRanges<'_>]) {
+    let set = encode_gtids(known);
+    let mut head = vec![ClientCommand::BinlogDumpGtid as u8];
     head.extend_from_slice(&THROUGH_GTID.to_le_bytes());
     head.extend_from_slice(&server_id.to_le_bytes());
     // The file name is empty.
@@ -185,7 +209,6 @@ pub fn put_dump_gtid(out: &mut Vec<u8>, server_id: u32, known: &[UuidRanges<'_>]
 
 /// Returns true for the event that a server sends between transactions when it has no other.
 pub fn is_heartbeat(event: &[u8]) -> bool {
-    const KIND_OFFSET: usize = 4;
     let kind = event.get(KIND_OFFSET);
     kind.is_some_and(|kind| kind::HEARTBEATS.contains(kind))
 }
@@ -317,11 +340,7 @@ impl Rows<'_> {
     /// True if [`Rows::each`] yields all old and new values of the `wanted` columns. A session may log
     /// partial row images; the after image of an update then holds only the assigned columns.
     pub fn covers_columns(&self, wanted: &[usize]) -> bool {
-        let count = |image: &[u8]| {
-            let is_present =
-                |n: &&usize| image.get(**n / 8).is_some_and(|b| b >> (**n % 8) & 1 == 1);
-            wanted.iter().filter(is_present).count()
-        };
+        let count = |image: &[u8]| wanted.iter().filter(|n| has_bit(image, **n)).count();
         let mut counts = self.images.iter().map(|image| count(image));
         counts.next() == Some(wanted.len()) && counts.all(|n| n == 0 || n == wanted.len())
     }
@@ -334,27 +353,16 @@ impl Rows<'_> {
         wanted: &[usize],
         mut row: impl FnMut(&[FieldValue<'_>]) -> Result<(), Malformed>,
     ) -> Result<(), Malformed> {
-        if table.len() != self.columns {
-            return Err(Malformed("column count of a table map"));
-        }
-        let mut r = Reader::new(self.rows);
+        let mut reader = Reader::new(self.rows);
         let mut found = Vec::with_capacity(wanted.len());
-        while !r.is_empty() {
-            for image in &self.images {
+        while !reader.is_empty() {
+            for columns in &self.images {
                 found.clear();
-                let is_present = |n: usize| image[n / 8] >> (n % 8) & 1 == 1;
-                let present = (0..self.columns).filter(|n| is_present(*n));
-                let nulls = r.bytes(present.clone().count().div_ceil(8), "null bits")?;
-                for (at, n) in present.enumerate() {
-                    let value = if nulls[at / 8] >> (at % 8) & 1 == 1 {
-                        FieldValue::Null
-                    } else {
-                        table.value(n, &mut r)?
-                    };
-                    if wanted.contains(&n) {
+                self.read_image(table, columns, &mut reader, |column, value| {
+                    if wanted.contains(&column) {
                         found.push(value);
                     }
-                }
+                })?;
                 if found.len() == wanted.len() {
                     row(&found)?;
                 }
@@ -362,6 +370,66 @@ impl Rows<'_> {
         }
         Ok(())
     }
+
+    /// Calls `image` with the undecoded bytes of every image of every row.
+    pub fn each_image(
+        &self,
+        table: &TableMap,
+        mut image: impl FnMut(RowImage, &[u8]),
+    ) -> Result<(), Malformed> {
+        let kinds: &[RowImage] = match self.change {
+            RowChange::Insert => &[RowImage::After],
+            RowChange::Update => &[RowImage::Before, RowImage::After],
+            RowChange::Delete => &[RowImage::Before],
+        };
+        let mut reader = Reader::new(self.rows);
+        while !reader.is_empty() {
+            for (columns, kind) in self.images.iter().zip(kinds) {
+                let start = reader.position();
+                self.read_image(table, columns, &mut reader, |_, _| {})?;
+                image(*kind, &self.rows[start..reader.position()]);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads one image, and calls `field` with each column that is in the bitmap `columns`.
+    fn read_image<'r>(
+        &self,
+        table: &TableMap,
+        columns: &[u8],
+        reader: &mut Reader<'r>,
+        mut field: impl FnMut(usize, FieldValue<'r>),
+    ) -> Result<(), Malformed> {
+        if table.len() != self.columns {
+            return Err(Malformed("column count of a table map"));
+        }
+        // Such rows would have no bytes, so the reader would never advance.
+        if self
+            .images
+            .iter()
+            .all(|bitmap| (0..self.columns).all(|n| !has_bit(bitmap, n)))
+        {
+            return Err(Malformed("columns of a row event"));
+        }
+        let present = (0..self.columns).filter(|n| has_bit(columns, *n));
+        let nulls = reader.bytes(present.clone().count().div_ceil(8), "null bits")?;
+        for (at, column) in present.enumerate() {
+            let value = if has_bit(nulls, at) {
+                FieldValue::Null
+            } else {
+                table.value(column, reader)?
+            };
+            field(column, value);
+        }
+        Ok(())
+    }
+}
+
+fn has_bit(bitmap: &[u8], n: usize) -> bool {
+    bitmap
+        .get(n / 8)
+        .is_some_and(|byte| byte >> (n % 8) & 1 == 1)
 }
 
 #[cfg(test)]

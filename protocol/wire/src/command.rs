@@ -3,6 +3,7 @@
 //! Each `put` appends a complete command as packets, with sequence numbers from 0. Source: MySQL "Command
 //! Phase".
 
+pub mod binlog_dump;
 pub mod bulk_execute;
 pub mod change_user;
 pub mod execute;
@@ -48,6 +49,7 @@ pub enum ClientCommand {
     StmtReset = 0x1a,
     SetOption = 0x1b,
     StmtFetch = 0x1c,
+    BinlogDumpGtid = 0x1e,
     ResetConnection = 0x1f,
     StmtBulkExecute = 0xfa,
 }
@@ -80,6 +82,7 @@ impl ClientCommand {
             0x1a => StmtReset,
             0x1b => SetOption,
             0x1c => StmtFetch,
+            0x1e => BinlogDumpGtid,
             0x1f => ResetConnection,
             0xfa => StmtBulkExecute,
             _ => return None,
@@ -98,6 +101,7 @@ impl ClientCommand {
             StmtExecute | StmtBulkExecute => "Execute",
             StmtFetch => "Fetch",
             Ping => "Ping",
+            BinlogDump | BinlogDumpGtid => "Binlog Dump",
             ChangeUser => "Change user",
             Statistics => "Statistics",
             _ => "Query",

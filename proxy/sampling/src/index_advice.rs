@@ -5,8 +5,6 @@ use catalog::SameName;
 use sql::ident::quote_name;
 use stats::evidence::MissingIndex;
 
-/// A scan of fewer rows needs no index.
-pub(crate) const SCAN_ROWS_MIN: u64 = 1_000;
 /// Columns of a suggested index.
 const COLUMNS_MAX: usize = 4;
 /// Maximum length of an index name.
@@ -134,6 +132,7 @@ mod tests {
     use crate::conditions::filtered_tables;
     use catalog::definition::{Column, TableDefinition};
     use catalog::{Catalog, Placement, ShardId, Table, TableId, TableName};
+    use stats::evidence::SCAN_ROWS_MIN;
 
     fn catalog() -> Catalog {
         let column = |text: &str| {

@@ -2,6 +2,7 @@
 
 use crate::literals::Literals;
 use stats::evidence::LockClient;
+use std::collections::BTreeSet;
 
 /// A deadlock that one server detected and resolved.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,6 +32,16 @@ fn index(line: &str) -> Option<String> {
     Some(rest.split_once(" trx id ")?.0.replace(" of table ", " of "))
 }
 
+/// Describes the row lock in `line`, if it is of the transaction that `section` is about.
+fn lock(line: &str, section: &str) -> Option<String> {
+    let (id, _) = section.strip_prefix("TRANSACTION ")?.split_once(',')?;
+    let (_, mode) = line.split_once(&format!(" trx id {id} "))?;
+    Some(match mode.strip_suffix(" waiting") {
+        Some(mode) => format!("Waited for {}: {mode}", index(line)?),
+        None => format!("Held {}: {mode}", index(line)?),
+    })
+}
+
 impl ServerDeadlock {
     /// Parses the status text; `None` if it reports no deadlock.
     pub fn parse(status: &str, literals: Literals) -> Option<Self> {
@@ -42,7 +53,10 @@ impl ServerDeadlock {
             let (title, body) = section.split_once('\n').unwrap_or_default();
             if title.ends_with(") TRANSACTION:") {
                 deadlock.id += body.lines().next()?;
-                deadlock.clients.push(client(body, literals)?);
+                let mut client = client(body, literals)?;
+                let locks = BTreeSet::from_iter(report.lines().filter_map(|line| lock(line, body)));
+                client.transaction.extend(locks);
+                deadlock.clients.push(client);
             } else {
                 deadlock.indexes.extend(body.lines().next().and_then(index));
             }

@@ -8,9 +8,11 @@ mod innodb_deadlock;
 mod literals;
 mod locks;
 mod probe;
+mod thread_waits;
 
 pub use connections::Connections;
 pub use innodb_deadlock::ServerDeadlock;
 pub use literals::Literals;
-pub use locks::{ServerLocks, describe_threads};
-pub use probe::Prober;
+pub use locks::{ServerLocks, clients, describe_threads};
+pub use probe::{Prober, plan_of, shard_of};
+pub use thread_waits::{ThreadWait, blocker_of, thread_waits};

@@ -2,7 +2,9 @@
 
 use crate::literals::Literals;
 use peers::Peers;
-use peers::call::{ThreadAddress, ThreadClientsRequest};
+use peers::call::{
+    SessionScope, SessionView, SessionsRequest, ThreadAddress, ThreadClientsRequest,
+};
 use shard::commands::activity::ThreadActivity;
 use shard::commands::lock_waits::ServerLockWait;
 use shard::{ServerConn, ShardError};
@@ -43,12 +45,13 @@ pub(crate) fn lock_of(thread: &ThreadActivity) -> Option<&str> {
     }
 }
 
-/// Returns the sessions that use these threads, from all proxies that reply in time.
+/// Returns the sessions that use these threads, now or at `at_ms`, from all proxies that reply in time.
 pub async fn describe_threads(
     peers: &Peers,
     threads: Vec<ThreadAddress>,
+    at_ms: Option<u64>,
 ) -> BTreeMap<ThreadAddress, LockClient> {
-    let request = ThreadClientsRequest { threads };
+    let request = ThreadClientsRequest { threads, at_ms };
     let known = peers.cached_proxies();
     let me = peers.me().registered().incarnation;
     // One call per proxy, so that a silent one does not hide the replies of the others.
@@ -64,6 +67,24 @@ pub async fn describe_threads(
         .flat_map(|r| r.per_proxy)
         .filter_map(|r| r.result.ok());
     lists.flatten().collect()
+}
+
+/// Returns the sessions of all proxies that reply, each with its wait inside the proxy.
+pub async fn clients(peers: &Peers, literals: Literals) -> Vec<(LockClient, Option<ObservedWait>)> {
+    let visible_to = SessionScope::All;
+    let replies = peers.call_all(SessionsRequest { visible_to }).await;
+    let lists = replies.per_proxy.into_iter().filter_map(|r| r.result.ok());
+    let client = |view: SessionView| LockClient {
+        session: Some(view.id),
+        thread: 0,
+        user: view.user,
+        host: view.host,
+        is_running: view.statement.is_some(),
+        statement: literals.display(&view.statement.or(view.last_statement).unwrap_or_default()),
+        seconds: view.seconds,
+        transaction: view.transaction,
+    };
+    Vec::from_iter(lists.flatten().map(|s| (client(s.clone()), s.hold)))
 }
 
 /// The lock waits of one server at one moment.
@@ -121,7 +142,8 @@ impl ServerLocks {
                 server: address.to_string(),
                 id: t.id,
             };
-            let sessions = describe_threads(peers, threads.iter().map(thread).collect()).await;
+            let sessions =
+                describe_threads(peers, threads.iter().map(thread).collect(), None).await;
             locks
                 .clients
                 .extend(sessions.into_iter().map(|(t, client)| (t.id, client)));
@@ -152,6 +174,7 @@ impl ServerLocks {
                 statement: literals.display(&thread.statement),
                 is_running: thread.is_running,
                 seconds: thread.seconds,
+                transaction: Vec::new(),
             };
             clients.insert(thread.id, client);
         }

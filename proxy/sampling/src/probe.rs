@@ -2,17 +2,22 @@
 
 use crate::conditions::{FilteredTable, filtered_tables};
 use crate::connections::Connections;
-use crate::index_advice::{SCAN_ROWS_MIN, Scan, missing_index, unused_key};
+use crate::index_advice::{Scan, missing_index, unused_key};
 use crate::literals::Literals;
 use crate::locks::{ServerLocks, lock_of};
 use catalog::{Catalog, SameName};
+use errors::redaction::{REWRITTEN_STATEMENT, message_without_values};
 use futures_util::future::join_all;
 use peers::Peers;
 use shard::account::AccountId;
 use shard::commands::activity::{NamedRow, ThreadActivity};
+use shard::commands::warnings::Condition;
 use shard::{Login, PooledThread, ServerConn, ShardError};
 use sql::Flavor;
-use stats::evidence::{ExplainRow, MissingIndex, ObservedExecution, ObservedWait, Sample};
+use stats::SampledPlan;
+use stats::evidence::{
+    ExplainRow, MissingIndex, ObservedExecution, ObservedWait, SCAN_ROWS_MIN, Sample,
+};
 use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
@@ -29,9 +34,11 @@ const LOOKUP_ROWS_MAX: u64 = 10_000;
 /// for 0.1 s, which delays the detection of cross-shard deadlocks.
 const LOCK_READ_INTERVAL: Duration = Duration::from_millis(400);
 /// With more row lock waits on a server, a sample does not name the blockers.
-const WAITERS_MAX: usize = 24;
+pub(crate) const WAITERS_MAX: usize = 24;
 /// Plan rows per sample.
 const PLAN_ROWS_MAX: usize = 16;
+/// Warnings per plan.
+const WARNINGS_MAX: usize = 4;
 /// Scanned tables that are checked per sample.
 const SCANS_MAX: usize = 3;
 /// An index does not help if more of the scanned rows match, in percent.
@@ -62,7 +69,7 @@ pub struct Prober {
 }
 
 /// The name of the shard of a primary's or replica's login.
-fn shard_of(login: &Login, catalog: &Catalog) -> String {
+pub fn shard_of(login: &Login, catalog: &Catalog) -> String {
     let mut shards = catalog.shards.values();
     let shard = shards.find(|s| {
         s.instances()
@@ -87,6 +94,33 @@ fn explain_row(row: &NamedRow) -> ExplainRow {
         key: text(row, "key"),
         rows: number(row, "rows").unwrap_or_default() as u64,
         extra: text(row, "Extra"),
+    }
+}
+
+/// Converts the result of an EXPLAIN. It has no rows if the server needs to read no table.
+pub fn plan_of(mut rows: Vec<NamedRow>, warnings: Vec<Condition>) -> SampledPlan {
+    rows.retain(|row| !text(row, "type").is_empty());
+    let mut examined = 0.0;
+    for join in rows.chunk_by(|a, b| a.get("id") == b.get("id")) {
+        let mut outer_rows = 1.0;
+        for row in join {
+            let read = number(row, "rows").unwrap_or(1.0);
+            let is_read_once = text(row, "Extra").contains("join buffer");
+            examined += read * if is_read_once { 1.0 } else { outer_rows };
+            outer_rows *= read * number(row, "filtered").unwrap_or(100.0) / 100.0;
+        }
+    }
+    let warnings = warnings.iter().filter_map(|warning| {
+        let code: u16 = warning.code.parse().ok()?;
+        (code != REWRITTEN_STATEMENT).then(|| message_without_values(code, b"", &warning.message))
+    });
+    let mut warnings = Vec::from_iter(warnings.take(WARNINGS_MAX));
+    warnings.dedup();
+    SampledPlan {
+        rows: rows.iter().take(PLAN_ROWS_MAX).map(explain_row).collect(),
+        rows_examined: examined as u64,
+        warnings,
+        ..Default::default()
     }
 }
 

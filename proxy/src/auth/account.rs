@@ -4,6 +4,7 @@
 //! The account is selected when the session starts and when the catalog changes, so each statement only
 //! compares an epoch.
 
+use crate::process_state::Shared;
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
@@ -28,12 +29,9 @@ impl ClientState {
             let patience = worker.shared.pool.wait_ms.millis();
             self.access.account_hold = accounts.hold(account);
             accounts.wait_created(account, patience).await;
-            if grants.has_routine_grants() {
-                // An account that existed may have lost them when the routine was dropped.
-                accounts.wait_definers_synced(catalog.epoch, patience).await;
-            }
             self.class.account = account;
         }
+        self.wait_for_grants(&worker.shared, &catalog).await;
         self.access.is_checked_by_shards = directory
             .all()
             .values()
@@ -43,6 +41,19 @@ impl ClientState {
         let user = user.filter(|_| self.user.is_catalog_user());
         self.reads.of_user = user.map(|u| u.reads).unwrap_or_default();
         self.account_epoch = Some(catalog.epoch);
+    }
+
+    /// Waits until the shard account has the user's grants on the routines and columns of `catalog`, and on
+    /// its databases that match a pattern.
+    pub(crate) async fn wait_for_grants(&self, shared: &Shared, catalog: &Catalog) {
+        if self
+            .privileges(catalog)
+            .is_ok_and(|grants| grants.follows_schema())
+        {
+            let patience = shared.pool.wait_ms.millis();
+            let accounts = &shared.directory.accounts;
+            accounts.wait_definers_synced(catalog.epoch, patience).await;
+        }
     }
 
     /// Checks whether shard connections may still use the current database. The session keeps a database that

@@ -21,6 +21,13 @@ use wire::reply::OkPacket;
 /// Maximum packet size before the client is authenticated.
 const LOGIN_PACKET_MAX: usize = 64 * 1024;
 
+/// The header of a packet that an authentication plugin sends.
+const AUTH_MORE_DATA: u8 = 1;
+/// caching_sha2_password has accepted the scramble.
+const FAST_AUTH_SUCCESS: u8 = 3;
+/// caching_sha2_password asks for the password itself.
+const PERFORM_FULL_AUTH: u8 = 4;
+
 /// Capability flags that the proxy offers, in addition to CLIENT_SSL.
 const OFFERED: u64 = CLIENT_MYSQL
     | CLIENT_FOUND_ROWS
@@ -270,9 +277,10 @@ pub(crate) async fn authenticate(
         throttle.record_failure(peer, Instant::now());
     }
     if verdict == Verdict::Accepted && plugin == CACHING_SHA2 && !auth_data.is_empty() {
-        io.put(&[1, 3]);
+        io.put(&sha2_status(shared, response, FAST_AUTH_SUCCESS));
     }
     if verdict == Verdict::NeedsPassword {
+        io.put(&sha2_status(shared, response, PERFORM_FULL_AUTH));
         let password = full_password(io, shared, &nonce, over_tls).await?;
         let checked = user.clone();
         let ok = tokio::task::spawn_blocking(move || checked.check_password(&password)).await;
@@ -308,6 +316,18 @@ pub(crate) async fn authenticate(
     Err(refusal)
 }
 
+/// Builds the response to a caching_sha2_password scramble. Connector/J takes MariaDB's version prefix for a
+/// MySQL before 5.5.16, whose packets had no header.
+fn sha2_status(shared: &Shared, response: &HandshakeResponse, status: u8) -> Vec<u8> {
+    let mut attributes = response.attributes.iter();
+    let is_connector_j =
+        attributes.any(|(name, value)| name == "_client_name" && value == "MySQL Connector/J");
+    if is_connector_j && shared.greeting_version().starts_with("5.5.5-") {
+        return vec![status];
+    }
+    vec![AUTH_MORE_DATA, status]
+}
+
 /// Reads the password for full authentication: in plaintext over TLS, otherwise RSA-encrypted. Plaintext
 /// without TLS is refused, although some clients would send it.
 async fn full_password(
@@ -316,7 +336,6 @@ async fn full_password(
     nonce: &[u8; 20],
     over_tls: bool,
 ) -> Result<Vec<u8>, LoginFailure> {
-    io.put(&[1, 4]);
     io.flush().await.map_err(|_| None)?;
     let auth_data = io.payload(io.seq, LOGIN_PACKET_MAX).await.map_err(gone)?;
     if over_tls {
@@ -326,7 +345,7 @@ async fn full_password(
         return Err(Some(LoginError::NeedsTlsOrKey.into()));
     }
     let key = shared.rsa_key().await.ok_or(None)?;
-    let mut pem = vec![1];
+    let mut pem = vec![AUTH_MORE_DATA];
     pem.extend_from_slice(public_pem(key.public_der()).as_bytes());
     io.put(&pem);
     io.flush().await.map_err(|_| None)?;

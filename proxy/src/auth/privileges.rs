@@ -4,7 +4,7 @@ use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::users::LoginUser;
 use catalog::user::VIRTUAL_DATABASE;
-use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName};
+use catalog::{Capability, Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName};
 use errors::{ClientError, LoginError, PrivilegeError};
 use peers::SessionScope;
 use router::RequiredPrivileges;
@@ -38,12 +38,57 @@ impl ClientState {
         if self.access.must_change_password.get() && !needed.allows_expired_password {
             return Err(PrivilegeError::MustChangePassword.into());
         }
+        if grants.has_column_grants() {
+            self.require_column_checks(catalog, &needed.column_tables(&grants))?;
+        }
         let missing = if self.access.is_checked_by_shards {
             needed.missing(&grants)
         } else {
             needed.possibly_missing(&grants)
         };
         missing.map_or(Ok(()), |need| Err(need.error(&self.user.account()).into()))
+    }
+
+    /// Fails unless the shards enforce the user's column privileges on `tables`.
+    fn require_column_checks(
+        &self,
+        catalog: &Catalog,
+        tables: &[&TableName],
+    ) -> Result<(), ExecError> {
+        let lacks_grants = || !catalog.all_have(&catalog.shard_ids(), Capability::Grants);
+        for name in tables {
+            let shard = catalog
+                .tables
+                .get(*name)
+                .and_then(|table| table.defining_shard(catalog));
+            let why = match self.access.unchecked_columns {
+                Some(why) => why,
+                None if shard.is_none() => "it is not a table of the cluster",
+                None if shard
+                    .is_some_and(|shard| catalog.external_servers.contains_key(&shard)) =>
+                {
+                    "it is on an external server; connect to that server until the cutover"
+                }
+                None if lacks_grants() => "the cluster has PostgreSQL shards; grant a view instead",
+                None => continue,
+            };
+            let table = name.to_string();
+            return Err(PrivilegeError::ColumnsUnchecked { table, why }.into());
+        }
+        Ok(())
+    }
+
+    /// Returns a table for which a statement may rely on the user's column privileges.
+    pub(crate) fn column_table<'a>(
+        &self,
+        catalog: &Catalog,
+        needed: &'a RequiredPrivileges,
+    ) -> Option<&'a TableName> {
+        let grants = self
+            .privileges(catalog)
+            .ok()
+            .filter(|grants| grants.has_column_grants())?;
+        needed.column_tables(&grants).first().copied()
     }
 
     /// Fails if the user lacks a privilege that the statement may require, though not certainly.
@@ -118,7 +163,7 @@ impl ClientState {
     ) -> Result<bool, ExecError> {
         Ok(self
             .privileges(catalog)?
-            .on(&GrantLevel::Table(table.clone()))
+            .within_table(table)
             .has_any(PrivilegeSet::OF_TABLES))
     }
 }

@@ -51,8 +51,11 @@ async fn execute(session: &mut Session, statement: &ClientStatement, body: &[u8]
     let types = param_types(statement, bulk.types)?;
     in_statement_database(session, statement, async |session, run| {
         let Run { plan, catalog, .. } = run;
+        let is_outdated =
+            session.meets_read_lock(plan, catalog) && session.admit_write(plan, catalog).await?;
         session.branches.note_epoch(catalog.epoch);
         let is_open = match &plan.resharding {
+            _ if is_outdated => false,
             Some(state) => exec::dispatch::cutover_buffer::may_proceed(session, state, plan)?,
             None => true,
         };
@@ -100,6 +103,7 @@ async fn on_one_shard(
     rows: &[u8],
     run: Run<'_>,
 ) -> ExecResult {
+    exec::session_state::inexact_account::refresh(session).await;
     session
         .client
         .authorize(run.catalog, &run.plan.privileges)?;

@@ -4,9 +4,9 @@
 //! and settings that the job has recorded. The session is listed in SHOW PROCESSLIST and can be killed.
 
 use super::query::run_statement;
+use crate::ddl::job::failure::may_succeed_later;
 use crate::ddl::job::ownership::{self, CancelWatch, message};
 use crate::ddl::job::partitions;
-use crate::ddl::job::progress::is_transient;
 use crate::input_budget::BufferShare;
 use crate::registry::SessionInfo;
 use crate::session::client_io::ClientIo;
@@ -16,7 +16,6 @@ use crate::users::LoginUser;
 use crate::worker::Worker;
 use crate::worker_request::JobAttempt;
 use catalog::{Job, JobLease, JobState};
-use errors::{Cause, DdlError, ErrorClass};
 use jobs::JobError;
 use shard::{NetStream, Settings};
 use sql::Lexed;
@@ -150,16 +149,5 @@ fn job_error(worker: &Worker, client: &ClientState, error: &ExecError) -> JobErr
         JobError::Transient(message(error))
     } else {
         JobError::Permanent(message(error))
-    }
-}
-
-fn may_succeed_later(worker: &Worker, client: &ClientState, error: &ExecError) -> bool {
-    match error {
-        ExecError::Error(error) => {
-            let is_exchange = matches!(error.cause(), Cause::Ddl(DdlError::ExchangeInDoubt { .. }));
-            error.class() == ErrorClass::Unavailable && !is_exchange && !client.ddl.was_rejected
-        }
-        ExecError::Server(err) => is_transient(err),
-        ExecError::Gone => worker.shared.registry.is_draining(),
     }
 }

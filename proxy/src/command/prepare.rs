@@ -17,8 +17,26 @@ use wire::caps::MARIADB_CLIENT_CACHE_METADATA;
 use wire::column::ResultColumn;
 use wire::command::prepare::Prepared;
 
-/// Prepares a statement.
+/// Prepares a statement. A failure counts as one of its digest, since no execution will follow.
 pub(super) async fn run(session: &mut Session, text: &[u8]) -> ExecResult {
+    let done = prepare(session, text).await;
+    if done.is_err()
+        && let Ok(mut lexed) = session.lex(text)
+    {
+        let catalog = session.worker.catalog();
+        let plan = exec::plan(&session.worker, &session.client, &catalog, text, &mut lexed);
+        session.begin_statement("Prepare", text);
+        // Servers do not count a prepare as a question.
+        session.client.counters.questions -= 1;
+        session.client.statement.note_comment(text, &lexed);
+        if let Some(running) = &mut session.client.statement.running {
+            running.digest = Some(plan.digest.clone());
+        }
+    }
+    done
+}
+
+async fn prepare(session: &mut Session, text: &[u8]) -> ExecResult {
     session.client.statements.forget_last();
     let mut lexed = session.lex(text)?;
     let now = session.worker.shared.registry.now_ms();
@@ -34,6 +52,7 @@ pub(super) async fn run(session: &mut Session, text: &[u8]) -> ExecResult {
         lexed = replanned.lexed;
     }
     let run = Run::new(text, &lexed, &plan, &catalog);
+    exec::session_state::inexact_account::refresh(session).await;
     if let Err(refused) = session.client.authorize(&catalog, &plan.privileges) {
         exec::session_state::temporary_tables::authorize_temporary(session, run, refused).await?;
     }

@@ -15,6 +15,7 @@ use super::job::catalog_refresh::child_tables;
 use super::job::progress::ActiveJob;
 use super::table::create::TargetPlacement;
 use super::{DdlExecutor, table_exists_error};
+use crate::ddl::lock::metadata_locks::LOCK_WAIT_MIN;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::{DdlPhase, Effect};
@@ -119,6 +120,7 @@ impl DdlExecutor<'_> {
     ) -> Result<(), ExecError> {
         let cursor = run.cursor(self.client);
         let clauses = AlterClauses::of(cursor).unwrap_or_default();
+        self.client.ddl.keeps_rows = clauses.only_adds_indexes && !run.has_word(b"UNIQUE");
         let mut request = AlterRequest {
             table: entry,
             actions,
@@ -181,6 +183,7 @@ impl DdlExecutor<'_> {
         let mut job = self
             .start_staged_job(&sql, objects, &shards, related)
             .await?;
+        job.stream_as(&request.clauses.with_default_options(request.run.text));
         let done = match self.phase_of(&job) {
             DdlPhase::Applying => self.apply_alter(&mut job, request, &plan, &sql).await,
             phase => Box::pin(self.complete_indexes(&job, entry.clone(), phase)).await,
@@ -227,7 +230,8 @@ impl DdlExecutor<'_> {
         let limit = request
             .clauses
             .wait_s
-            .map_or(self.lock_wait_timeout(), Duration::from_secs);
+            .map_or(self.lock_wait_timeout(), Duration::from_secs)
+            .max(LOCK_WAIT_MIN);
         let mut timer = None;
         let deadline = Instant::now() + limit;
         if self.stage_of(job).is_some() && !job.resumed {
@@ -248,7 +252,7 @@ impl DdlExecutor<'_> {
         let has_checksums = job.before.len() == job.shards.len();
         job.defers_progress =
             buffers_to_the_end && has_checksums && revert::is_revertible(actions, run);
-        self.lock_retries_until = Some(deadline);
+        self.lock_retries_until = Some(deadline.max(Instant::now() + LOCK_WAIT_MIN));
         let done = self.run_job(job, sql).await;
         self.lock_retries_until = None;
         drop(timer);

@@ -60,6 +60,9 @@ impl DdlExecutor<'_> {
             self.abandon_unless_begun(&job).await?;
             return Err(e);
         }
+        self.client
+            .wait_for_grants(&self.worker.shared, &self.worker.catalog())
+            .await;
         self.run_job(&mut job, &sql).await?;
         self.sync_default_collation(&mut job, name, catalog.describing_shard(default_shard))
             .await?;

@@ -1,6 +1,7 @@
 //! Dispatches a DDL statement, either to a single connection or to a job.
 
 use super::alter::{revert, rollback_window};
+use super::job::failure::{client_error, record_client_failure};
 use super::job::ownership;
 use super::lock::{ddl_lock, lock_tables};
 use super::stored_object::routine;
@@ -33,6 +34,7 @@ use tokio::time::Instant;
 
 /// Runs a DDL statement once no other session is running DDL on its objects.
 pub(crate) async fn run(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResult {
+    session.client.statement.kind = Some("schema change");
     let cursor = run.cursor(&session.client);
     let Some(seconds) = sql::ddl::lock_wait_seconds(cursor) else {
         return run_with_retries(session, ddl, run).await;
@@ -67,8 +69,9 @@ async fn run_with_retries(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Exe
         done = Box::pin(run_attempt(session, &planned.ddl, retry)).await;
         Box::pin(rollback_window::close_if_blocking(session, ddl, run, &done)).await?;
     }
+    let done = done.map_err(|error| client_error(&session.worker, &session.client, error));
     if let Err(error) = &done {
-        ownership::record_client_failure(&session.worker, &session.client, error);
+        record_client_failure(&session.worker, &session.client, error);
     }
     if session.branches.locked().next().is_none() {
         Box::pin(
@@ -99,6 +102,7 @@ async fn run_attempt(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> ExecResu
     session.client.ddl.origin = Some(Box::new(origin));
     session.client.ddl.has_nowait = run.has_word(b"NOWAIT");
     session.client.ddl.is_drop = matches!(ddl, Ddl::DropTable { .. } | Ddl::DropView { .. });
+    session.client.ddl.keeps_rows = matches!(ddl, Ddl::Routine(_) | Ddl::AlterDatabase(_));
     if session.branches.locked().next().is_some()
         && lock_tables::check_under_locks(session, ddl, run)?
     {

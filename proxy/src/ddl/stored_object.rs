@@ -5,5 +5,6 @@ pub(crate) mod dependents;
 pub(crate) mod routed_routine;
 pub(crate) mod routine;
 pub(crate) mod routine_broadcast;
+mod routine_job;
 pub(crate) mod trigger;
 pub(crate) mod view;

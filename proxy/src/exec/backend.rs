@@ -6,6 +6,7 @@ pub(crate) mod collation_weights;
 pub(crate) mod cursor;
 pub(crate) mod insert_id;
 pub(crate) mod leased;
+mod logged_change;
 pub(crate) mod pipelined;
 pub(crate) mod relay;
 pub(crate) mod request;

@@ -1,7 +1,6 @@
 //! Session state that execution reads or updates: variables, isolation level and temporary tables.
 
 pub(crate) mod inexact_account;
-pub(crate) mod internal_role;
 pub(crate) mod isolation;
 pub(crate) mod named_locks;
 pub(crate) mod prepare_context;

@@ -7,6 +7,7 @@ mod privilege_tables;
 mod proxy_rows;
 pub(crate) mod schema_tables;
 pub(crate) mod server_tables;
+pub(crate) mod stream_variables;
 pub(crate) mod table_sizes;
 pub(crate) mod table_substitution;
 mod text_row;

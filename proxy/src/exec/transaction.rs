@@ -7,4 +7,5 @@ pub(crate) mod cross_shard_write;
 pub(crate) mod key_updates;
 pub(crate) mod lock_tables;
 pub(crate) mod procedure_check;
+pub(crate) mod read_lock;
 pub(crate) mod snapshot;

@@ -1,12 +1,18 @@
 //! The session state that other threads can read, and the means to kill a session. The mutexes are per
 //! session, so they are contended only while all sessions are being listed.
 
+use super::position::StatementPosition;
 use super::redaction::redact_passwords;
+use super::trail::Trail;
+use catalog::Catalog;
 use peers::call::{BlockedReshard, SessionView};
 use sampling::Literals;
-use stats::evidence::{LockClient, Sample, Samples};
+use shard::ShardCall;
+use stats::activity::SessionWait;
+use stats::evidence::{LockClient, ObservedWait, Repetition, Sample, Samples};
+use stats::{Digest, Measurement};
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -35,6 +41,7 @@ pub struct SessionInfo {
     pub host: String,
     /// Index of the worker that serves the session.
     pub worker: usize,
+    pub(crate) position: StatementPosition,
     text: Mutex<Text>,
     running: AtomicBool,
     has_progress: AtomicBool,
@@ -65,6 +72,19 @@ struct Text {
     number: u64,
     /// The samples of the running statement.
     samples: Option<Box<Samples>>,
+    /// What the count of active sessions last found.
+    state: String,
+    hold: Option<ObservedWait>,
+    trail: Trail,
+}
+
+/// Shows a wait inside the proxy until dropped.
+pub(crate) struct ShownWait(Arc<SessionInfo>, Option<ObservedWait>);
+
+impl Drop for ShownWait {
+    fn drop(&mut self) {
+        lock(&self.0.text).hold = self.1.take();
+    }
 }
 
 fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -77,6 +97,7 @@ impl SessionInfo {
             id,
             host,
             worker,
+            position: StatementPosition::default(),
             text: Mutex::default(),
             running: AtomicBool::new(false),
             has_progress: AtomicBool::new(false),
@@ -127,12 +148,22 @@ impl SessionInfo {
         lock(&self.text).user.clone()
     }
 
+    /// Returns true if the last command is a binlog dump.
+    pub(super) fn is_dumping(&self) -> bool {
+        lock(&self.text).command == wire::command::ClientCommand::BinlogDump.label()
+    }
+
     /// Records the start of a command.
     pub fn begin(&self, command: &'static str, statement: &[u8], now_ms: u64) {
         let mut t = lock(&self.text);
         t.command = command;
         t.number += 1;
+        if !self.in_transaction() {
+            t.trail.transaction = t.number;
+        }
+        self.position.reset();
         t.samples = None;
+        t.state.clear();
         t.statement.clear();
         let n = statement.len().min(STATEMENT_BYTES_MAX);
         t.statement.extend_from_slice(&statement[..n]);
@@ -167,9 +198,54 @@ impl SessionInfo {
         lock(&self.text).samples.take()
     }
 
+    /// Records what the statement was just seen doing. If that is unknown, its own latest sample may tell.
+    pub(crate) fn set_seen(&self, state: String) {
+        let mut t = lock(&self.text);
+        let is_unknown = state == SessionWait::NotSampled.name();
+        let samples = t.samples.as_deref().filter(|_| is_unknown);
+        let wait = samples.and_then(Samples::latest_wait);
+        t.state = wait.map_or(state, |wait| format!("last seen in a {} wait", wait.lock));
+    }
+
+    /// Shows that the proxy holds back the statement, which waits for `what`.
+    pub(crate) fn show_wait(self: &Arc<Self>, what: &str, holder: Option<LockClient>) -> ShownWait {
+        let wait = ObservedWait {
+            shard: "the proxy".to_string(),
+            lock: what.to_string(),
+            is_certain: holder.is_some(),
+            blockers: Vec::from_iter(holder),
+        };
+        ShownWait(self.clone(), lock(&self.text).hold.replace(wait))
+    }
+
+    /// Returns the current wait inside the proxy.
+    pub(crate) fn hold(&self) -> Option<ObservedWait> {
+        lock(&self.text).hold.clone()
+    }
+
+    /// Records a finished statement, and returns the run that it continues.
+    pub(crate) fn add(&self, digest: &Digest, m: &Measurement, calls: &[ShardCall]) -> Repetition {
+        let mut t = lock(&self.text);
+        if self.in_transaction() || t.trail.transaction != t.number {
+            t.trail.add(digest, m, calls);
+        }
+        t.trail.repeat(digest, m)
+    }
+
+    pub(crate) fn with_trail<T>(&self, read: impl FnOnce(&Trail) -> T) -> T {
+        read(&lock(&self.text).trail)
+    }
+
     /// Describes the session as the client of a server thread.
-    pub(crate) fn lock_client(&self, thread: u64, now_ms: u64, literals: Literals) -> LockClient {
+    pub(crate) fn lock_client(
+        &self,
+        thread: u64,
+        now_ms: u64,
+        literals: Literals,
+        catalog: &Catalog,
+    ) -> LockClient {
         LockClient {
+            transaction: self.with_trail(|trail| trail.lines(trail.transaction, catalog)),
             session: Some(self.id),
             thread,
             user: self.user(),
@@ -292,13 +368,14 @@ impl SessionInfo {
 
 impl SessionInfo {
     /// Returns a snapshot of the session for display.
-    pub(super) fn view(&self, now_ms: u64) -> SessionView {
+    pub(super) fn view(&self, now_ms: u64, catalog: &Catalog) -> SessionView {
         let t = lock(&self.text).clone();
         let running = self.running.load(Ordering::Relaxed);
         let since = self.since_ms.load(Ordering::Relaxed);
         let command = if running { t.command } else { "Sleep" };
         let job = self.blocked_job.load(Ordering::Relaxed);
         let for_ms = now_ms.saturating_sub(self.blocked_since_ms.load(Ordering::Relaxed));
+        let open = self.in_transaction().then_some(t.trail.transaction);
         SessionView {
             id: self.id,
             user: t.user,
@@ -307,7 +384,12 @@ impl SessionInfo {
             command: command.to_string(),
             seconds: now_ms.saturating_sub(since) / 1000,
             statement: running.then(|| redact_passwords(&t.statement)),
+            last_statement: (!running && self.in_transaction())
+                .then(|| redact_passwords(&t.statement)),
+            transaction: open.map_or(Vec::new(), |number| t.trail.lines(number, catalog)),
             pins: t.pins,
+            state: running.then_some(t.state).filter(|state| !state.is_empty()),
+            hold: t.hold,
             progress: t.progress,
             in_transaction: self.in_transaction.load(Ordering::Relaxed),
             worker: self.worker,

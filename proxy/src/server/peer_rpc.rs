@@ -10,8 +10,8 @@ use meta_client::BoxFuture;
 use peers::call::epochs::EpochLag;
 use peers::call::ids::IdRefusal;
 use peers::call::{
-    Counters, FAILING_TASK, KillOutcome, KillRequest, POOL_STATES, SessionView, SessionsRequest,
-    UNORDERED_IDS,
+    Counters, FAILING_TASK, IDLE_TRANSACTION_S, KillOutcome, KillRequest, POOL_STATES, SessionView,
+    SessionsRequest, UNORDERED_IDS,
 };
 use peers::{CallHandler, PeerCall, PeerReply, SessionScope};
 use shard::PoolCounts;
@@ -51,6 +51,12 @@ impl CallHandler for RpcHandler {
                 (PeerCall::ReleaseCommits(r), Some(s)) => {
                     PeerReply::ReleaseCommits(s.commits.release(r))
                 }
+                (PeerCall::LockCommits(request), Some(s)) => {
+                    PeerReply::LockCommits(s.writes.lock(request).await)
+                }
+                (PeerCall::UnlockCommits(request), Some(s)) => {
+                    PeerReply::UnlockCommits(s.writes.unlock(request.holder))
+                }
                 (PeerCall::KeyUpdate(one), Some(s)) => {
                     s.key_updates.begin(one);
                     PeerReply::KeyUpdate(())
@@ -67,12 +73,20 @@ impl CallHandler for RpcHandler {
                 (PeerCall::Load(request), Some(s)) => {
                     PeerReply::Load(s.statistics.seconds_after(request.after_s))
                 }
+                (PeerCall::Keys(range), Some(s)) => {
+                    s.collect_statistics().await;
+                    PeerReply::Keys(s.statistics.keys(range))
+                }
                 (PeerCall::Partitions(_), Some(s)) => PeerReply::Partitions(s.partitions().await),
                 (PeerCall::History(query), Some(s)) => PeerReply::History(s.history(query).await),
                 (PeerCall::ThreadClients(request), Some(s)) => {
                     PeerReply::ThreadClients(s.thread_clients(request))
                 }
                 (PeerCall::Poll(request), Some(s)) => PeerReply::Poll(s.peers.has_polled(request)),
+                (PeerCall::Inspection(request), Some(s)) => {
+                    let own = s.peers.inspection();
+                    PeerReply::Inspection((own.version > request.version).then(|| own.clone()))
+                }
                 (PeerCall::Log(request), Some(s)) => PeerReply::Log(s.log.change(request.filter)),
                 (PeerCall::BorrowIds(call), Some(s)) => {
                     PeerReply::BorrowIds(s.ids.lend(call).await)
@@ -96,6 +110,8 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::Contenders(_) => PeerReply::Contenders(Vec::new()),
         PeerCall::AbortVictim(_) => PeerReply::AbortVictim(false),
         PeerCall::Commits(_) => PeerReply::Commits(Vec::new()),
+        PeerCall::LockCommits(_) => PeerReply::LockCommits(Ok(())),
+        PeerCall::UnlockCommits(_) => PeerReply::UnlockCommits(true),
         PeerCall::HoldCommits(_) => PeerReply::HoldCommits(true),
         PeerCall::ReleaseCommits(_) => PeerReply::ReleaseCommits(Some(Vec::new())),
         PeerCall::KeyUpdate(_) => PeerReply::KeyUpdate(()),
@@ -104,10 +120,12 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::Digests(_) => PeerReply::Digests(Default::default()),
         PeerCall::Slow(_) => PeerReply::Slow(Vec::new()),
         PeerCall::Load(_) => PeerReply::Load(Vec::new()),
+        PeerCall::Keys(_) => PeerReply::Keys(Default::default()),
         PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
         PeerCall::History(_) => PeerReply::History(None),
         PeerCall::ThreadClients(_) => PeerReply::ThreadClients(Vec::new()),
         PeerCall::Poll(_) => PeerReply::Poll(false),
+        PeerCall::Inspection(_) => PeerReply::Inspection(None),
         PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
         PeerCall::BorrowIds(_) => PeerReply::BorrowIds(Err(IdRefusal::NotHolder)),
         PeerCall::ExcludeIds(_) => PeerReply::ExcludeIds(None),
@@ -133,7 +151,7 @@ impl Shared {
 
     /// Lists this proxy's sessions that are visible to the caller.
     fn sessions(&self, request: &SessionsRequest) -> Vec<SessionView> {
-        let mut views = self.registry.views();
+        let mut views = self.registry.views(&self.catalog());
         views.retain(|v| self.is_in_scope(&request.visible_to, &v.user));
         views
     }
@@ -175,6 +193,7 @@ impl Shared {
         let failing = failing.map(|(name, task)| (format!("{FAILING_TASK}{name}"), task.restarts));
         let unordered = self.ids.unordered_tables().into_iter();
         let unordered = unordered.map(|table| (format!("{UNORDERED_IDS}{table}"), 1));
+        let idle_s = self.registry.idle_transaction_s();
         let (prepared, prepared_oldest_ms) = self.recovery.in_doubt();
         Counters {
             uptime_s: self.registry.now_ms() / 1_000,
@@ -186,6 +205,7 @@ impl Shared {
             certificate_expiry: tls::certificate_expiry(),
             counts: counts
                 .map(|(name, _, n)| (name.to_string(), n))
+                .chain([(IDLE_TRANSACTION_S.to_string(), idle_s)])
                 .chain([("draining".to_string(), self.registry.is_draining().into())])
                 .chain(rules)
                 .chain(failing)

@@ -20,6 +20,8 @@ pub(crate) struct SessionAccess {
     pub must_change_password: Cell<bool>,
     /// Every shard enforces the user's privileges a second time.
     pub is_checked_by_shards: bool,
+    /// Why the session's shard accounts do not enforce its column privileges, if it has any.
+    pub unchecked_columns: Option<&'static str>,
     /// Keeps the session's shard account from being retired.
     pub account_hold: Option<Arc<Grants>>,
 }

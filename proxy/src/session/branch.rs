@@ -27,6 +27,8 @@ pub(crate) struct Pins {
     pub released_locks: bool,
     /// LOCK TABLES.
     pub locked_tables: bool,
+    /// FLUSH TABLES WITH READ LOCK has reserved the connection for a snapshot.
+    pub read_lock: bool,
     /// User variables assigned inside a statement.
     pub user_variables: bool,
     /// User variables that exist only on this connection: the server cannot list them, or they are too large
@@ -54,6 +56,7 @@ impl Pins {
             (self.temporary_tables, "temporary table"),
             (self.named_locks || self.released_locks, "GET_LOCK"),
             (self.locked_tables, "LOCK TABLES"),
+            (self.read_lock, "read lock"),
             (self.user_variables || self.local_variables, "user variable"),
             (self.sql_prepare, "PREPARE"),
             (self.handler, "HANDLER"),

@@ -12,6 +12,7 @@ use super::exec_error::{ExecError, without_account};
 use super::multi_step::Steps;
 use super::settings::UserVariables;
 use super::transaction::{Transaction, TransactionSize};
+use super::write_steps::StepCounter;
 use crate::epoch_tracker::EpochGuard;
 use crate::worker::Worker;
 use crate::worker::lock_waits::Watch;
@@ -25,6 +26,7 @@ use shard::{
     TransactionEnd,
 };
 use smallvec::SmallVec;
+use stats::activity::SessionWait;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Instant;
@@ -47,6 +49,7 @@ pub(crate) struct Branches {
     /// SET TRANSACTION characteristics for the next transaction.
     pub next: Option<NextTransaction>,
     pub transaction_size: TransactionSize,
+    pub write_steps: StepCounter,
     /// The catalog epoch at which the open transaction began on a server, or the next one will.
     pub transaction_epoch: u64,
     /// The transaction has only run statements without tables, such as a driver's `SELECT @@version`.
@@ -293,9 +296,16 @@ impl Branches {
         let runs_code = write_set.borrow().has_unknown_tables;
         let writes = runs_code || !write_set.borrow().tables.is_empty();
         self.has_written |= writes;
+        let step = worker.is_streaming().then(|| self.write_step_on(shard));
         let branch = self.acquire_to_read(worker, client, shard, user_variables);
         let branch = branch.await?;
         branch.wrote = true;
+        if let Some(step) = step {
+            let conn = branch.conn()?;
+            conn.plan_write_step(step);
+            // A procedure may roll back to a savepoint that an earlier one has set.
+            conn.has_logged_change &= !runs_code;
+        }
         branch.written = branch.written.union(write_set.borrow().bits);
         branch.has_only_variables &= !runs_code;
         if writes && worker.flavor.get().mariadb {
@@ -325,6 +335,11 @@ impl Branches {
         self.held(shard)
     }
 
+    fn write_step_on(&mut self, shard: ShardId) -> u32 {
+        let is_first_write = !self.list.iter().any(|b| b.open && b.wrote);
+        self.write_steps.step_on(shard, is_first_write)
+    }
+
     /// Fails if user variables would be read anywhere but on the only connection that has them.
     pub(crate) fn check_variables(&self, shard: Option<ShardId>) -> Result<(), ExecError> {
         let mut pinned = self.list.iter().filter(|b| b.pins.local_variables);
@@ -347,6 +362,7 @@ impl Branches {
         if user_variables == UserVariables::Needed {
             self.check_variables(Some(shard))?;
         }
+        client.info.position.add_shard(shard);
         let xid = self.enlist(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);
         if client.database.is_virtual()
@@ -445,6 +461,7 @@ impl Branches {
         pool: &Rc<ShardPool>,
         wanted: &Rc<Settings>,
     ) -> Result<Branch, ShardError> {
+        client.info.position.set_wait(SessionWait::Pool);
         let shares = &worker.user_shares;
         let permit = if shares.are_limited() {
             let started = Instant::now();
@@ -464,9 +481,11 @@ impl Branches {
         } else {
             Priority::Normal
         };
-        let mut lease = pool
+        let lease = pool
             .lease_with_priority(client.class, wanted, database, priority)
-            .await?;
+            .await;
+        client.info.position.set_wait(SessionWait::Proxy);
+        let mut lease = lease?;
         if !worker.identify_servers().await {
             let shard = pool.login.shard.to_string();
             let why = "no shard has passed a health check yet".to_string();

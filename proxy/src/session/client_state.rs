@@ -23,6 +23,8 @@ use shard::ConnClass;
 use stats::trace::TraceContext;
 use std::sync::Arc;
 use std::time::Instant;
+use stream::store::StreamPosition;
+use txn::cut::CommitLock;
 use txn::{Gid, TransactionMode};
 
 /// The reads that get a consistent snapshot of their shards without asking for one.
@@ -92,6 +94,13 @@ impl ReadChoice {
     }
 }
 
+/// A session's FLUSH TABLES WITH READ LOCK.
+pub(crate) struct ReadLock {
+    pub commits: CommitLock,
+    /// The end of the change stream when the lock was granted.
+    pub end: StreamPosition,
+}
+
 /// The client-visible state of a session.
 pub(crate) struct ClientState {
     /// The session's entry in the registry.
@@ -135,6 +144,10 @@ pub(crate) struct ClientState {
     pub statements: Statements,
     /// Close the session after the response, as for COMMIT RELEASE.
     pub release: bool,
+    /// Set from FLUSH TABLES WITH READ LOCK to UNLOCK TABLES, even if the lock has expired.
+    pub read_lock: Option<Box<ReadLock>>,
+    /// The session has had that lock, so it reads a snapshot for a consumer of the change stream.
+    pub seeds_consumer: bool,
     /// The state of the running statement.
     pub statement: StatementContext,
 }
@@ -145,6 +158,7 @@ impl ClientState {
         if let Some(running) = &mut self.statement.running {
             running.set_plan(plan);
         }
+        self.info.position.set_digest(plan.digest.id);
         self.note_audited(plan);
     }
 
@@ -166,6 +180,8 @@ impl ClientState {
         self.counters = Counters::default();
         self.transactions = TransactionChoice::default();
         self.reads.of_session = None;
+        self.read_lock = None;
+        self.seeds_consumer = false;
         self.statements.clear();
     }
 

@@ -35,6 +35,8 @@ pub(crate) struct DdlState {
     pub origin: Option<Box<JobOrigin>>,
     /// The statement is DROP TABLE or DROP VIEW, which starts one job for each object.
     pub is_drop: bool,
+    /// The statement changes neither rows nor their format, so the change stream needs no writes held.
+    pub keeps_rows: bool,
     /// The statement has NOWAIT.
     pub has_nowait: bool,
     /// The job that the statement started or resumed last.

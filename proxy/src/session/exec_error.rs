@@ -80,6 +80,7 @@ impl_from_errors! {
     ClientError,
     AdminError,
     AvailabilityError,
+    ChangeStreamError,
     DdlError,
     InsertError,
     LoginError,
@@ -127,6 +128,9 @@ impl From<MetaError> for ExecError {
             }
             MetaError::Rejected(Rejected::Unfinished(job)) => MetadataError::JobUnfinished { job },
             MetaError::Rejected(Rejected::Invalid(why)) => MetadataError::InvalidChange { why },
+            MetaError::Rejected(stale @ Rejected::StaleBarrier) => MetadataError::NotStored {
+                why: stale.to_string(),
+            },
             MetaError::Unavailable(why) => MetadataError::NotStored { why },
             MetaError::Unknown(why) => MetadataError::MetadataNoResponse { why },
             MetaError::Unauthorized => MetadataError::TokenRefused,

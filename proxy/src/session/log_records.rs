@@ -73,7 +73,7 @@ impl Session {
         let literals = shared.statistics.literals();
         DeadlockVictim {
             at_ms,
-            client: self.client.info.lock_client(0, now_ms, literals),
+            client: self.client.info.lock_client(0, now_ms, literals, &catalog),
             threads: calls.iter().map(thread).collect(),
         }
     }

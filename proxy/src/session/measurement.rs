@@ -1,12 +1,13 @@
 //! Measures each statement of a session and records its statistics.
 
 use super::Session;
-use super::exec_error::{ExecError, ExecResult};
+use super::exec_error::{ExecError, ExecResult, err_packet};
 use crate::audited_dml::AuditedDml;
 use crate::statistics::recorder::{RunningStatement, digest_text_of, micros};
 use errors::ErrorClass;
 use errors::number::{ER_CON_COUNT_ERROR, ER_LOCK_DEADLOCK, ER_QUERY_INTERRUPTED};
-use shard::ShardCall;
+use errors::redaction::message_without_values;
+use shard::{CallStep, ShardCall};
 use smallvec::SmallVec;
 use stats::Measurement;
 use stats::audit::{AuditEvent, DmlDetail};
@@ -29,6 +30,33 @@ fn shards_of(done: &ExecResult, calls: &[ShardCall]) -> SmallVec<[(u32, u64); 4]
         shards.dedup();
     }
     shards.into_iter().map(|s| (s, waited_us(s))).collect()
+}
+
+/// Returns the message of a failed statement, without literals.
+fn message_of(done: &ExecResult) -> Option<String> {
+    let err = match done {
+        Ok(outcome) => outcome.error.as_deref()?,
+        Err(ExecError::Server(err)) => err,
+        Err(ExecError::Error(error)) => &err_packet(error),
+        Err(ExecError::Gone) => return Some("The client disconnected".to_string()),
+    };
+    Some(message_without_values(
+        err.code,
+        &err.sqlstate,
+        &err.message,
+    ))
+}
+
+/// Names the way in which a statement ran.
+fn kind_of(operator: Option<&'static str>, shards: usize, calls: &[ShardCall]) -> &'static str {
+    if calls.iter().any(|call| call.step == CallStep::Decide) {
+        return "distributed commit";
+    }
+    operator.unwrap_or(match shards {
+        0 => "no shard",
+        1 => "single shard",
+        _ => "scatter",
+    })
 }
 
 impl Session {
@@ -119,6 +147,13 @@ impl Session {
             *waited_us = m.shards_us();
         }
         m.shards = &shards;
+        m.kind = kind_of(self.client.statement.kind, shards.len(), &calls.all());
+        m.comment = &self.client.statement.comment;
+        let message = message_of(done);
+        m.message = message.as_deref().unwrap_or_default();
+        let digest = running.digest.as_ref();
+        let repetition = digest.map(|digest| self.client.info.add(digest, &m, &calls.all()));
+        m.repetition = repetition.as_ref();
         self.note_measured(m, running, &calls.all());
     }
 
@@ -169,6 +204,7 @@ impl Session {
             .unwrap_or_else(|| recorder.has_room(measurement.at_ms / 1_000))
         {
             let slow = self.slow_statement(&measurement, &mut running, calls);
+            measurement.is_sampled = slow.evidence.is_some();
             measurement.cause = slow.diagnosis.as_ref().map(|d| d.cause);
             recorder.add(&running, &measurement, catalog);
             recorder.log_slow(slow);

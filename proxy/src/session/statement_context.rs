@@ -10,9 +10,14 @@ use crate::worker::replica_selection::ReplicaDemand;
 use catalog::ShardId;
 use router::plan::select::strategy::PlanChoice;
 use shard::ShardCalls;
+use sql::Lexed;
 use std::cell::{Cell, LazyCell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
+use txn::write_gate::WritePermit;
+
+/// A longer comment is not searched for tags.
+const COMMENT_BYTES_MAX: usize = 1_024;
 
 /// The state of the running statement, shared with the statements that it runs internally. It is replaced as
 /// a whole, so even a cancelled statement leaves nothing to the next. Creating it must not allocate.
@@ -28,6 +33,10 @@ pub(crate) struct StatementContext {
     pub calls: LazyCell<Rc<ShardCalls>>,
     /// The choice that determined the operator, for the slow log.
     pub choice: PlanChoice,
+    /// The name of the outermost operator, unless the statement went straight to one shard.
+    pub kind: Option<&'static str>,
+    /// The text of the comment after or before the statement. Its buffer is reused.
+    pub comment: String,
     pub profile: Profile,
     /// The value of NOW(), computed on first use.
     pub time: OnceCell<Option<String>>,
@@ -41,6 +50,8 @@ pub(crate) struct StatementContext {
     pub move_watch: Option<Box<MoveWatch>>,
     /// Makes a switchover of any shard wait for a cross-shard statement.
     pub cross_shard_use: Option<EpochGuard>,
+    /// Makes the commit lock wait for a statement that may commit by itself.
+    pub write_permit: Option<WritePermit>,
     /// Set while the statement may open connections to replicas.
     pub replica_demand: Option<ReplicaDemand>,
     pub has_read_replica: Cell<bool>,
@@ -53,8 +64,32 @@ pub(crate) struct StatementContext {
 impl StatementContext {
     /// Ends the statement. The emptied list of calls stays, because held connections keep reporting to it.
     pub(super) fn end(&mut self) {
-        self.calls = std::mem::take(self).calls;
+        let ended = std::mem::take(self);
+        self.calls = ended.calls;
         self.calls.clear();
+        self.comment = ended.comment;
+        self.comment.clear();
+    }
+
+    /// Keeps the comment in which sqlcommenter puts its tags.
+    pub(crate) fn note_comment(&mut self, text: &[u8], lexed: &Lexed) {
+        let last = lexed
+            .tokens
+            .iter()
+            .rfind(|t| text.get(t.range()) != Some(&b";"[..]));
+        let after = last.and_then(|token| text.get(token.end as usize..));
+        let before = lexed
+            .tokens
+            .first()
+            .and_then(|t| text.get(..t.start as usize));
+        let comment = [after, before].into_iter().find_map(|part| {
+            let part = part.filter(|part| (1..=COMMENT_BYTES_MAX).contains(&part.len()))?;
+            let (_, rest) = std::str::from_utf8(part).ok()?.rsplit_once("/*")?;
+            Some(rest.split_once("*/")?.0)
+        });
+        if let Some(comment) = comment {
+            comment.clone_into(&mut self.comment);
+        }
     }
 
     /// Records a wait for connections that ends now.

@@ -5,7 +5,9 @@ use super::diagnostics::Diagnostics;
 use super::exec_error::{ExecError, err_packet};
 use super::outcome::{Outcome, Path};
 use crate::metrics::count;
-use errors::ErrorClass;
+use catalog::Privilege;
+use errors::number::ER_SERVER_SHUTDOWN;
+use errors::{Cause, ClientError, ErrorClass};
 use wire::reply::OkPacket;
 
 /// What to do after a statement.
@@ -72,7 +74,11 @@ impl Session {
                             tracing::error!(%error, "internal error while executing a statement");
                         }
                         count(self.worker.shared.metrics.refused(error.class()));
-                        err_packet(&error)
+                        let mut err = err_packet(&error);
+                        if self.should_reconnect_after(&error) {
+                            err.code = ER_SERVER_SHUTDOWN;
+                        }
+                        err
                     }
                     ExecError::Server(mut err) => {
                         shard::account::insert_client_name(&mut err, &self.client.user.name);
@@ -85,6 +91,20 @@ impl Session {
                 Ok(Next::Command)
             }
         }
+    }
+
+    /// Returns true if a consumer of the change stream has met a shard's outage. A replica stops for good if
+    /// a statement before its dump fails, unless the error says that the server is going away.
+    fn should_reconnect_after(&self, error: &ClientError) -> bool {
+        let catalog = self.worker.catalog();
+        matches!(error.cause(), Cause::Availability(_))
+            && error.class() == ErrorClass::Unavailable
+            && catalog.stream.is_some()
+            && self.client.database.name().is_none()
+            && self
+                .client
+                .has_global(&catalog, Privilege::ReplicationSlave)
+            && !self.client.has_global(&catalog, Privilege::Insert)
     }
 
     /// Responds with OK and a warning to a statement that has no effect on a cluster.

@@ -40,7 +40,10 @@ pub(crate) async fn run(
     if let Some(definition) = definition.filter(|d| schema::show_create::is_permanent_table(d))
         && let Some(clause) = shard_by_clause(run.catalog, table)
     {
-        if let Some(whole) = with_unenforced_keys(definition, table) {
+        // A plain server would enforce them.
+        if !session.client.seeds_consumer
+            && let Some(whole) = with_unenforced_keys(definition, table)
+        {
             *definition = whole;
         }
         definition.push(' ');

@@ -6,7 +6,7 @@ use crate::exec::Run;
 use crate::exec::dispatch::admission::check_safe_update;
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement::run_substitute;
-use crate::exec::dispatch::{plan_choice, replica_read};
+use crate::exec::dispatch::{plan_choice, replica_read, stored_functions};
 use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show::send_result;
@@ -14,6 +14,7 @@ use crate::show::sharding_advice::advice;
 use catalog::{Capability, Placement};
 use errors::ReadError;
 use router::bind::explain::explain;
+use router::parse::statement_flags::StoredCalls;
 use router::parse::tokens::is_word;
 use router::plan::select::strategy::PlanChoice;
 use router::{Access, Plan, PlannedStatement};
@@ -38,13 +39,20 @@ pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
             _ => Err(ReadError::AnalyzeShardNeedsQuery.into()),
         };
     }
+    let inner = explained.in_place_of(run);
+    let replanned = stored_functions::plan(session, inner).await?;
+    let plan = replanned.as_deref().unwrap_or(inner.plan);
     let mut choice = PlanChoice::default();
-    if let Plan::Query(f) = &explained.plan.plan {
-        choice = plan_choice::choose(session, f, choice, explained.in_place_of(run)).await?;
+    if let Plan::Query(f) = &plan.plan {
+        choice = plan_choice::choose(session, f, choice, Run { plan, ..inner }).await?;
     }
+    let calls = match replanned.as_deref().map(|replanned| &replanned.plan) {
+        Some(Plan::Query(f)) => f.flags.stored_calls,
+        _ => StoredCalls::Unknown,
+    };
     let lexed = explained.lexed;
     let ctx = session.client.plan_context(&session.worker, run.catalog);
-    let mut planned = PlannedStatement::of(ctx, text, &lexed);
+    let mut planned = PlannedStatement::with_calls(ctx, text, &lexed, calls);
     if let Err(refusal) = check_safe_update(&session.worker, &WriteSet::of(&planned, text, &lexed))
     {
         planned.plan = Plan::Refuse(refusal);

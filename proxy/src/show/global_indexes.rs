@@ -40,7 +40,7 @@ pub(crate) fn run(session: &mut Session, database: Option<&str>, run: Run<'_>) -
                 name.database.clone(),
                 name.table.clone(),
                 key.name.clone(),
-                key.columns.join(", "),
+                [&key.columns[..], &key.partial[..]].concat().join(", "),
                 state.to_string(),
                 shards.unwrap_or_default(),
             ]);

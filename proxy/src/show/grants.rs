@@ -40,12 +40,17 @@ fn visible_account(
     Ok(account)
 }
 
-/// Sends the statement that creates the account `of`, without its password.
+/// Sends the statement that creates the account `of`. Only a superuser sees the hash of its password.
 pub(crate) fn create_user(session: &mut Session, of: &NamedUser, run: Run<'_>) -> ExecResult {
     let account = visible_account(&session.client, run.catalog, of)?;
-    let policy = match run.catalog.user(&account).filter(|user| !user.is_role) {
-        _ if session.worker.shared.users.is_config_user(&account.key()) => LoginPolicy::default(),
-        Some(user) => user.policy.clone(),
+    let sees_hash = session.client.privileges(run.catalog)?.is_superuser();
+    let mariadb = session.worker.flavor.get().mariadb;
+    let statement = match run.catalog.user(&account).filter(|user| !user.is_role) {
+        _ if session.worker.shared.users.is_config_user(&account.key()) => {
+            show_grants::create_user(&account, &LoginPolicy::default())
+        }
+        Some(user) if sees_hash => show_grants::create_user_with_password(&account, user, mariadb),
+        Some(user) => show_grants::create_user(&account, &user.policy),
         None => {
             return Err(PrivilegeError::UserOperationFailed {
                 operation: "SHOW CREATE USER",
@@ -57,7 +62,7 @@ pub(crate) fn create_user(session: &mut Session, of: &NamedUser, run: Run<'_>) -
     };
     let title = format!("CREATE USER for {}@{}", account.name, account.host);
     let mut set = ResultSet::with_text_columns(&[title.as_str()]);
-    set.row([show_grants::create_user(&account, &policy)]);
+    set.row([statement]);
     Ok(send_result(session, &set, run))
 }
 

@@ -140,6 +140,10 @@ pub(super) mod tests {
             pins: "LOCK TABLES".into(),
             progress: String::new(),
             blocks: None,
+            state: None,
+            hold: None,
+            last_statement: None,
+            transaction: Vec::new(),
         };
         PeerReplies {
             per_proxy: vec![

@@ -78,7 +78,7 @@ async fn global_status(
 ) -> Result<StatusVariables, ExecError> {
     let first = default_shard(&session.client, &session.branches, run.catalog)?;
     let mut all = query_shard(&session.worker, &session.client, first, like).await?;
-    if run.catalog.shards.len() > 1 {
+    if run.catalog.shards.len() > 1 || run.catalog.stream.is_some() {
         // Hide the binlog position: a dump would record one shard's as that of the whole cluster.
         all.0
             .retain(|(name, _)| !name.starts_with("Binlog_snapshot_"));

@@ -1,9 +1,10 @@
-//! SHOW SESSION VARIABLES. A server connection does not have the client's `wait_timeout` and
-//! `session_track_` values; see [`shard::Settings::is_client_variable`].
+//! SHOW VARIABLES. A server connection does not have the client's `wait_timeout` and
+//! `session_track_` values; see [`shard::Settings::is_client_variable`]. Nor has it the change stream's.
 
 use super::create_table::can_modify_result;
 use crate::exec::Run;
 use crate::exec::backend::leased;
+use crate::exec::system::stream_variables::StreamVariables;
 use crate::session::{ExecResult, Session};
 use catalog::ShardId;
 
@@ -11,27 +12,37 @@ const TRACKING: &str = "session_track_";
 
 /// Returns the shard's result, with the client's own values of those variables.
 pub(crate) async fn run(session: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
-    if !can_modify_result(&session.client, run) {
+    // Replicas ask in their own character set.
+    let is_for_stream = run.catalog.stream.is_some() && !run.text.contains(&b'?');
+    let is_global = run.has_word(b"GLOBAL");
+    if !is_for_stream && !can_modify_result(&session.client, run) {
         return leased::run(session, shard, None, run).await;
     }
     let mut set = leased::query_rows(session, shard, &String::from_utf8_lossy(run.text)).await?;
     let mut defaults = Vec::new();
     let mut names = set.rows.iter().filter_map(|row| row.first()?.as_ref());
-    if names.any(|name| name.starts_with(TRACKING)) {
+    if !is_global && names.any(|name| name.starts_with(TRACKING)) {
         defaults = leased::ask(session, shard, async |conn| {
             conn.shown_globals(TRACKING).await
         })
         .await?;
     }
     let settings = &session.client.settings;
+    let mut of_stream = StreamVariables::new(run);
     for row in &mut set.rows {
         let [Some(name), value] = &mut row[..] else {
             continue;
         };
+        match of_stream.get(session, name).await {
+            Ok(own) => *value = own.or(value.take()),
+            Err(error) if of_stream.is_exact => return Err(error),
+            Err(_) => *value = None,
+        }
         if let Some((_, default)) = defaults.iter().find(|(of, _)| of == name) {
             let own = settings.all.get(name).map(display_value);
             *value = own.or(Some(default.clone()));
         } else if name == shard::WAIT_TIMEOUT
+            && !is_global
             && let Some(timeout) = settings.wait_timeout
         {
             *value = Some(timeout.as_secs().to_string());

@@ -21,7 +21,7 @@ use router::bind::node::ShardSql;
 use router::bind::scatter::ScatterEffect;
 use router::parse::tokens::is_word;
 use router::{Operator, Plan};
-use shard::{ServerConn, ShardError};
+use shard::{RowStream, ServerConn, ShardError};
 use wire::column::ResultColumn;
 use wire::resultset::{ResultSet, RowFormat};
 
@@ -182,7 +182,7 @@ async fn query_plan(
     leased::result_of(conn, text).await
 }
 
-/// Runs an EXPLAIN that has parameters, and converts its binary rows (strings and numbers) to text.
+/// Runs an EXPLAIN that has parameters.
 async fn with_values(
     conn: &mut ServerConn,
     text: &[u8],
@@ -190,7 +190,15 @@ async fn with_values(
     bound: &BoundStatement<'_>,
 ) -> Result<TextResult, ShardError> {
     let query = ShardQuery::new(&[], text).with_params(params, Some(bound));
-    let mut stream = query.start(conn).await?;
+    let stream = query.start(conn).await?;
+    rows_as_text(conn, stream).await
+}
+
+/// Reads the binary rows (strings and numbers) of an EXPLAIN as text.
+pub(super) async fn rows_as_text(
+    conn: &mut ServerConn,
+    mut stream: RowStream,
+) -> Result<TextResult, ShardError> {
     let mut rows = Vec::new();
     while stream.next_row(conn).await? {
         if stream.bytes() > RESULT_BYTES_MAX {

@@ -4,6 +4,7 @@ use crate::exec::backend::leased;
 use crate::exec::dispatch::admission::{Executor, check_safe_update};
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::statement_variables::{cache_values, run_with_variables};
+use crate::exec::system::stream_variables;
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
@@ -27,7 +28,9 @@ pub(super) async fn run(
     // A constant prefix needs no session state, and the server cannot disagree about where it ends.
     let is_plain = is_constant(run.lexed.tokens.get(..at).unwrap_or_default());
     match &plan.plan {
-        Plan::Query(f) if is_plain && f.is_sent_unchanged() => {
+        Plan::Query(f)
+            if is_plain && f.is_sent_unchanged() && !stream_variables::may_be_in(inner) =>
+        {
             let shard = match f.route(&inner.route_context(session)) {
                 Ok(Operator::One(shard)) => shard,
                 Ok(Operator::Any) => any_shard(session, run.catalog),

@@ -1,16 +1,19 @@
 //! Records the statistics of one worker's statements as they finish.
 
 use super::Statistics;
+use super::plan_schedule::PlanStride;
 use crate::audited_dml::AuditedDml;
 use crate::cached_plan::CachedPlan;
 use crate::registry::Registry;
 use crate::traffic::Admitted;
 use catalog::{Catalog, GroupId, PartitionId, ShardId};
+use router::bind::args::Args;
 use router::bind::partitions::UsedPartitions;
 use router::{Local, Plan};
 use smallvec::SmallVec;
 use stats::audit::AuditEvent;
 use stats::history::{Interval, MINUTE_S};
+use stats::top_keys::{KeyLoad, TableKeys, TopKeys};
 use stats::trace::TraceContext;
 use stats::{Digest, DigestTable, Measurement, PartitionKey, SlowStatement};
 use std::cell::{Cell, RefCell};
@@ -21,20 +24,47 @@ use std::time::{Duration, Instant};
 
 /// Partition load is sampled for one in this many statements, and scaled up.
 const PARTITION_SAMPLE_RATE: u64 = 32;
+/// The keys of a worker's first reads and writes in a minute are all counted, for a light load.
+const EXACT_KEYS_MAX: u64 = 1_000;
+/// The keys of longer statements are all counted, since one sample would distort the time.
+const EXACT_KEYS_US: u64 = 50_000;
+/// Their time is divided among this many random picks of their keys.
+const TIME_PARTS: u64 = 32;
+const KEY_CHARS_MAX: usize = 100;
 
 /// One worker's statement statistics.
 pub(crate) struct Recorder {
     shared: Arc<Statistics>,
     worker: usize,
+    pub plan_stride: PlanStride,
     digests: RefCell<DigestTable>,
     /// The partition load and the slow statements since the last handover.
     interval: RefCell<Interval>,
     /// The minute of what has been counted since the last handover, since the Unix epoch.
     minute: Cell<Option<u64>>,
+    keys: RefCell<TableKeys>,
+    reads_in_minute: PeriodCounter,
+    writes_in_minute: PeriodCounter,
     /// Random state for partition sampling; never 0.
     rng: Cell<u64>,
-    /// The current second on the registry's clock, and the number of slow statements in it.
-    slow: Cell<(u64, u64)>,
+    slow_in_second: PeriodCounter,
+}
+
+/// Counts the events of the latest period, such as a second.
+#[derive(Default)]
+struct PeriodCounter {
+    period: Cell<u64>,
+    events: Cell<u64>,
+}
+
+impl PeriodCounter {
+    /// Counts an event, and returns the number of earlier ones in its period.
+    fn count(&self, period: u64) -> u64 {
+        if self.period.replace(period) != period {
+            self.events.set(0);
+        }
+        self.events.replace(self.events.get() + 1)
+    }
 }
 
 /// The measurements of a running statement, until they are recorded.
@@ -113,10 +143,14 @@ impl Recorder {
             digests: RefCell::new(DigestTable::new(shared.digests_bytes())),
             shared,
             worker,
+            plan_stride: PlanStride::default(),
             interval: RefCell::default(),
             minute: Cell::new(None),
+            keys: RefCell::default(),
+            reads_in_minute: PeriodCounter::default(),
+            writes_in_minute: PeriodCounter::default(),
             rng: Cell::new(worker as u64 + 1),
-            slow: Cell::default(),
+            slow_in_second: PeriodCounter::default(),
         }
     }
 
@@ -135,6 +169,7 @@ impl Recorder {
         let Some(minute) = self.minute.take() else {
             return;
         };
+        super::lock(&self.shared.keys).add(minute, &self.keys.take());
         let shard = |n| catalog.shard_name(ShardId(n)).to_string();
         let counts = self.digests.borrow_mut().take(shard);
         let mut interval = self.interval.take();
@@ -187,23 +222,74 @@ impl Recorder {
         table.add(&keys, PARTITION_SAMPLE_RATE, *writes, rows);
     }
 
+    /// Returns how many statements the keys of this one stand for; `None` if they are not counted.
+    pub(crate) fn key_weight(&self, writes: bool, is_sampled: bool, us: u64) -> Option<u64> {
+        let seen = if writes {
+            &self.writes_in_minute
+        } else {
+            &self.reads_in_minute
+        };
+        let minute = self.minute.get().unwrap_or(seen.period.get());
+        let is_exact = seen.count(minute) < EXACT_KEYS_MAX || us >= EXACT_KEYS_US;
+        let counts = (is_exact || is_sampled) && self.shared.slow.samples_per_second_max.get() > 0;
+        counts.then_some(if is_exact { 1 } else { PARTITION_SAMPLE_RATE })
+    }
+
+    /// Counts the sharding keys of a sample that stands for several `statements`.
+    pub(crate) fn add_keys(&self, plan: &CachedPlan, args: &Args<'_>, statements: u64, us: u64) {
+        let parts = if us < EXACT_KEYS_US { 1 } else { TIME_PARTS };
+        self.add_key(plan, args, statements, us * statements / parts);
+        for _ in 1..parts {
+            self.add_key(plan, args, 0, us * statements / parts);
+        }
+    }
+
+    fn add_key(&self, plan: &CachedPlan, args: &Args<'_>, statements: u64, time_us: u64) {
+        let random = self.random() as u32 as usize;
+        plan.plan.sample_keys(args, random, |table, key| {
+            let Some(sharding) = table.sharding() else {
+                return;
+            };
+            let key = key.map(|key| KeyLoad {
+                value: stats::formatting::shorten(&key.text, KEY_CHARS_MAX),
+                slot: key.slot,
+                shard: key.shard.0,
+                samples: statements.min(1),
+                statements,
+                time_us,
+                digests: [plan.digest.id].into(),
+            });
+            let sample = TopKeys {
+                statements,
+                time_us,
+                shards: key.iter().map(|key| (key.shard, statements)).collect(),
+                keys: Vec::from_iter(key),
+            };
+            let name = TableKeys::name(sharding.group.id.0, &table.name);
+            self.keys
+                .borrow_mut()
+                .add(name, plan.plan.writes(), &sample);
+        });
+    }
+
     /// Returns true for a random one in [`PARTITION_SAMPLE_RATE`] statements. A fixed stride could always
     /// pick the same statement of a client that repeats a short sequence.
     pub(crate) fn counts_partitions(&self) -> bool {
+        (self.random() >> 32).is_multiple_of(PARTITION_SAMPLE_RATE)
+    }
+
+    fn random(&self) -> u64 {
         let mut rng = self.rng.get();
         // Marsaglia's xorshift.
         rng ^= rng << 13;
         rng ^= rng >> 7;
         rng ^= rng << 17;
         self.rng.set(rng);
-        (rng >> 32).is_multiple_of(PARTITION_SAMPLE_RATE)
+        rng
     }
 
     /// Returns true if the slow log's rate limit allows another statement in this second.
     pub(crate) fn has_room(&self, now_s: u64) -> bool {
-        let (second, n) = self.slow.get();
-        let n = if second == now_s { n } else { 0 };
-        self.slow.set((now_s, n + 1));
-        n < self.shared.slow.per_second_max.get()
+        self.slow_in_second.count(now_s) < self.shared.slow.per_second_max.get()
     }
 }

@@ -115,7 +115,7 @@ impl Worker {
     }
 
     /// Returns the instance that executes a shard's statements.
-    pub(super) fn primary_of(&self, shard: ShardId) -> Option<InstanceId> {
+    pub(crate) fn primary_of(&self, shard: ShardId) -> Option<InstanceId> {
         let catalog = self.catalog.borrow();
         Some(catalog.shards.get(&shard)?.primary().id)
     }

@@ -37,6 +37,19 @@ enum Pass {
     Renew,
 }
 
+impl Pass {
+    /// Returns how often the pass tries a table that is busy.
+    ///
+    /// The setups of a parent and its child take each other's locks, so a restore can lose a deadlock to a
+    /// background pass. That pass does not take over, because it ignores undo logs that exist.
+    fn rounds(self) -> u32 {
+        match self {
+            Self::Restore => 2,
+            Self::SetUp | Self::Renew => 1,
+        }
+    }
+}
+
 impl Worker {
     /// Gives every table an undo log and renews them, for the lifetime of the proxy.
     pub(crate) async fn maintain_undo_logs(&self) {
@@ -166,12 +179,15 @@ impl Worker {
         if pass != Pass::Restore {
             self.renew_undo_logs(&mut conn, shard, &mut tables).await?;
         }
-        let mut is_complete = true;
-        for table in &tables {
-            is_complete &= self.prepare_undo_log(&mut conn, shard, table).await?;
+        for _ in 0..pass.rounds() {
+            for table in std::mem::take(&mut tables) {
+                if !self.prepare_undo_log(&mut conn, shard, &table).await? {
+                    tables.push(table);
+                }
+            }
         }
         self.undo_tables.connections.put(login, conn);
-        Ok(is_complete)
+        Ok(tables.is_empty())
     }
 
     /// Runs [`renew_all`], and caches which of `tables` have an undo log.

@@ -172,10 +172,13 @@ impl Worker {
         &self,
         shard: ShardId,
         table: &TableName,
+        generated: &[String],
         condition: &str,
         scope: PresenceScope,
     ) -> Result<RowPresence, ShardError> {
-        let read = async |conn: &mut ServerConn| row_presence(conn, table, condition, scope).await;
+        let read = async |conn: &mut ServerConn| {
+            row_presence(conn, table, generated, condition, scope).await
+        };
         self.with_undo_reader(shard, read).await
     }
 

@@ -69,7 +69,7 @@ pub(crate) async fn copy(
         batch.close(conn);
     }
     // REPLACE also counts the rows that it deletes, and one of those may have been a different row.
-    if affected > sent && table.may_collide() {
+    if affected > sent && table.may_displace() {
         needs_verification.set(true);
     }
     Ok(all_known.then_some(count))

@@ -3,12 +3,16 @@
 //!
 //! A checkpoint follows the changes that it covers in the source's binlog, so a replica that has the
 //! checkpoint has those changes too.
+//!
+//! An external server is only read, so a shard of the job stores its checkpoints. They may then be ahead of a
+//! new primary, which the repair after every change of primary makes up for.
 
 use crate::ReshardError;
 use crate::model::primary_key::Literal;
 use crate::model::table_names::Layout;
+use crate::server::connections::Servers;
 use crate::server::primaries::Primaries;
-use catalog::{JobId, TableId};
+use catalog::{JobId, ShardId, TableId};
 use shard::{BinlogPosition, GtidSet, ResumePoint, ServerConn};
 use sql::literal::quote_string;
 
@@ -28,7 +32,41 @@ pub(crate) enum BackfillPosition {
     Complete,
 }
 
-/// Identifies the checkpoint of one job and direction, on any shard.
+/// A server that rows are read from, and where its checkpoints are.
+#[derive(Debug, Clone)]
+pub(crate) struct CheckpointSource {
+    /// The shard that stores the checkpoints.
+    pub store: ShardId,
+    /// The pseudo table id of the binlog position.
+    log: TableId,
+    /// The server whose binlog the positions refer to.
+    server_id: String,
+}
+
+impl CheckpointSource {
+    /// `primaries` are those of the job's affected shards, which are the same in both directions.
+    pub(crate) fn of(servers: &Servers, primaries: &Primaries, source: ShardId) -> Self {
+        let server_id = primaries.server_id(source).to_string();
+        match primaries
+            .shards()
+            .find(|shard| !servers.is_external(*shard))
+        {
+            Some(store) if servers.is_external(source) => Self {
+                store,
+                // That shard may be a source too.
+                log: TableId(ROWS_MOVED.0 - u64::from(source.0)),
+                server_id,
+            },
+            _ => Self {
+                store: source,
+                log: LOG,
+                server_id,
+            },
+        }
+    }
+}
+
+/// Identifies the checkpoint of one job and direction. Connections lead to [`CheckpointSource::store`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Checkpoint {
     pub job: JobId,
@@ -118,9 +156,10 @@ impl Checkpoint {
     pub(crate) async fn resume_point(
         self,
         conn: &mut ServerConn,
+        source: &CheckpointSource,
         primaries: &Primaries,
     ) -> Result<Option<(ResumePoint, bool)>, ReshardError> {
-        let Some((stored, _)) = self.read(conn, LOG).await? else {
+        let Some((stored, _)) = self.read(conn, source.log).await? else {
             return Ok(None);
         };
         let mut parts = stored.split(SEPARATOR);
@@ -128,9 +167,8 @@ impl Checkpoint {
         let gtids = gtids.parse::<GtidSet>().ok().filter(|g| !g.is_empty());
         let needs_repair = !primaries.agree_with(earlier);
         // The position may be in another server's binlog, or in this one's before it was rebuilt.
-        let own = conn.server_id().await?.to_string();
         let position = position.split_once('/').and_then(|(server, stored)| {
-            let is_valid = server == own && !(needs_repair && gtids.is_some());
+            let is_valid = server == source.server_id && !(needs_repair && gtids.is_some());
             let (file, offset) = stored.rsplit_once(':').filter(|_| is_valid)?;
             Some(BinlogPosition::new(file, offset.parse().ok()?))
         });
@@ -139,39 +177,46 @@ impl Checkpoint {
     }
 
     /// True if rows copied before the stored binlog position may differ from their shadow rows.
-    pub(crate) async fn had_mismatches(self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
-        let found = self.read(conn, LOG).await?;
+    pub(crate) async fn had_mismatches(
+        self,
+        conn: &mut ServerConn,
+        source: &CheckpointSource,
+    ) -> Result<bool, ReshardError> {
+        let found = self.read(conn, source.log).await?;
         Ok(found.is_some_and(|(_, mismatches)| mismatches > 0))
     }
 
-    /// Stores the point in this server's binlog at which catch-up starts.
+    /// Stores the point in the source's binlog at which catch-up starts.
     pub(crate) async fn set_start_point(
         self,
         conn: &mut ServerConn,
+        source: &CheckpointSource,
         point: &ResumePoint,
         primaries: &Primaries,
     ) -> Result<(), ReshardError> {
         let has_mismatches = false;
-        self.set_resume_point(conn, point, Some(primaries), has_mismatches)
+        self.set_resume_point(conn, source, point, Some(primaries), has_mismatches)
             .await
     }
 
-    /// Stores a point in this server's binlog. `primaries` is `None` while the shadow tables need a repair.
+    /// Stores a point in the source's binlog. `primaries` is `None` while the shadow tables need a repair.
     pub(crate) async fn set_resume_point(
         self,
         conn: &mut ServerConn,
+        source: &CheckpointSource,
         point: &ResumePoint,
         primaries: Option<&Primaries>,
         has_mismatches: bool,
     ) -> Result<(), ReshardError> {
-        let own = conn.server_id().await?;
+        let own = &source.server_id;
         let parts = [
             point.position.as_ref().map(|at| format!("{own}/{at}")),
             point.gtids.as_ref().map(GtidSet::to_string),
             primaries.map(Primaries::to_string),
         ];
         let stored = parts.map(Option::unwrap_or_default).join(SEPARATOR);
-        self.write(conn, LOG, &stored, has_mismatches.into()).await
+        self.write(conn, source.log, &stored, has_mismatches.into())
+            .await
     }
 
     /// Marks the shard as having done its part of a row move in this direction, and no longer in the other.

@@ -11,15 +11,17 @@
 //! A primary sends a transaction to binlog readers before a replica has it, so a stream can act on a change
 //! that a failover then loses. The new primary's binlog does not name such rows; see [`CopyStream::repair`].
 
+mod middle_rows;
 mod row_copy;
 
 use crate::ReshardError;
-use crate::backfill::checkpoint::{BackfillPosition, Checkpoint};
+use crate::backfill::checkpoint::{BackfillPosition, Checkpoint, CheckpointSource};
 use crate::backfill::commit_wait;
 use crate::backfill::rate_limit::{StreamLimiter, rest_time};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
 use crate::catch_up::change_log::ChangeConsumer;
 use crate::catch_up::change_queue::{ChangeBatch, ChangeQueue, ChangedKeys};
+use crate::model::cascade_chain::has_chains;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::{ChangedRows, Literal};
 use crate::model::row_placement::RowPlacer;
@@ -76,6 +78,13 @@ pub(crate) struct SharedState {
     pub stream_limiter: StreamLimiter,
     /// Held for each step on a table that [`MovingTable::needs_serial_steps`].
     pub relocation_lock: tokio::sync::Mutex<()>,
+    /// True if the job has cascades over several keys; see [`crate::model::cascade_chain`].
+    pub has_chains: bool,
+    /// Held for each batch of changes if a stream could miss a shadow row in a chain while another stream
+    /// replaces it.
+    chain_lock: Option<tokio::sync::Mutex<()>>,
+    /// The batches of changes that were begun, but not completed.
+    pub open_batches: Cell<usize>,
 }
 
 impl SharedState {
@@ -86,7 +95,12 @@ impl SharedState {
         tables: Rc<Vec<MovingTable>>,
     ) -> Self {
         let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
+        let has_chains = has_chains(&tables);
+        let shares_rows = has_chains && tables.iter().any(|table| table.can_relocate);
         Self {
+            has_chains,
+            chain_lock: shares_rows.then(tokio::sync::Mutex::default),
+            open_batches: Cell::new(0),
             servers,
             checkpoint,
             primaries,
@@ -94,7 +108,7 @@ impl SharedState {
             placer: RowPlacer::default(),
             is_renamed_away: Cell::new(false),
             // The warnings that an earlier driver or attempt received are lost.
-            needs_verification: Cell::new(tables.iter().any(may_differ)),
+            needs_verification: Cell::new(has_chains || tables.iter().any(may_differ)),
             tables,
             // Paused until the limits are applied.
             is_paused: Cell::new(true),
@@ -103,6 +117,10 @@ impl SharedState {
             work_percent: Cell::new(100),
             relocation_lock: tokio::sync::Mutex::default(),
         }
+    }
+
+    pub(crate) fn checkpoint_source(&self, source: ShardId) -> CheckpointSource {
+        CheckpointSource::of(&self.servers, &self.primaries, source)
     }
 
     /// Returns the current quoted name of the serving table.
@@ -228,7 +246,9 @@ impl CopyStream {
         shared.primaries.check(source, conn).await?;
         let end = conn.binlog_position().await?;
         stream.state.initial_end.replace(end.unwrap_or_default());
-        if shared.checkpoint.had_mismatches(conn).await? {
+        let stored = shared.checkpoint_source(source);
+        let conn = stream.readers.on(stored.store).await?;
+        if shared.checkpoint.had_mismatches(conn, &stored).await? {
             stream.state.has_lost_mismatches.set(true);
             shared.needs_verification.set(true);
         }
@@ -321,8 +341,10 @@ impl CopyStream {
             let primaries = &self.shared.primaries;
             primaries.check(source, conn).await?;
             let primaries = (!self.shared.needs_repair.get()).then_some(primaries);
+            let stored = self.shared.checkpoint_source(source);
+            let conn = self.readers.on(stored.store).await?;
             checkpoint
-                .set_resume_point(conn, &resume, primaries, has_mismatches)
+                .set_resume_point(conn, &stored, &resume, primaries, has_mismatches)
                 .await?;
             self.checkpointed_at = Instant::now();
             self.checkpointed = resume;
@@ -362,6 +384,13 @@ impl CopyStream {
     }
 
     async fn copy_keys(&mut self, keys: ChangedKeys) -> Result<(), ReshardError> {
+        let shared = self.shared.clone();
+        let _guard = match &shared.chain_lock {
+            Some(lock) => Some(lock.lock().await),
+            None => None,
+        };
+        shared.open_batches.set(shared.open_batches.get() + 1);
+        let mut has_unknown_rows = false;
         for (table_index, keys) in keys {
             let mut rows = Vec::new();
             let mut by_shadow = Vec::new();
@@ -369,6 +398,7 @@ impl CopyStream {
                 match changed {
                     ChangedRows::Row(condition) => rows.push(condition),
                     ChangedRows::ByShadow(condition) => by_shadow.push(condition),
+                    ChangedRows::Unknown => has_unknown_rows = true,
                 }
             }
             for some in by_shadow.chunks(CHANGED_MAX) {
@@ -378,6 +408,11 @@ impl CopyStream {
                 self.copy_rows(table_index, some).await?;
             }
         }
+        // Only now has the change certainly committed, so that a new verification sees it.
+        if has_unknown_rows {
+            shared.needs_verification.set(true);
+        }
+        shared.open_batches.set(shared.open_batches.get() - 1);
         Ok(())
     }
 
@@ -424,7 +459,7 @@ impl CopyStream {
         let shared = self.shared.clone();
         let rows = keys.join(" OR ");
         let table = &shared.tables[table_index];
-        let _guard = if table.needs_serial_steps() {
+        let guard = if table.needs_serial_steps() {
             Some(shared.relocation_lock.lock().await)
         } else {
             None
@@ -434,6 +469,7 @@ impl CopyStream {
         } else {
             vec![self.source]
         };
+        let referenced = self.referenced_values(table, &rows).await?;
         self.replace_rows(table, &sources, &rows).await?;
         // Before that, the full verification is still to come.
         if self.state.is_backfilled() {
@@ -455,7 +491,8 @@ impl CopyStream {
             .await?;
             self.add_mismatches(more).await?;
         }
-        Ok(())
+        drop(guard);
+        self.copy_orphans(table, &rows, &referenced).await
     }
 
     /// Copies the next chunk of the first incomplete table and returns its row count; `None` if the backfill
@@ -480,7 +517,8 @@ impl CopyStream {
         } else {
             None
         };
-        let conn = self.readers.on(source).await?;
+        let store = shared.checkpoint_source(source).store;
+        let conn = self.readers.on(store).await?;
         let low = match checkpoint.backfill_position(conn, table.id).await? {
             Some((BackfillPosition::UpTo(low), _)) => Some(low),
             _ => None,
@@ -488,6 +526,7 @@ impl CopyStream {
         // A lower work percentage uses smaller chunks: statements can be delayed for the duration of one.
         let rows = CHUNK_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
         let serving = shared.serving(table);
+        let conn = self.readers.on(source).await?;
         let high = chunk_end(conn, table, &serving, low.as_deref(), rows).await?;
         let chunk = table.copied_rows(&table.key.between(low.as_deref(), high.as_deref()));
         // MariaDB's snapshots are consistent with its binlog; see `start_point`.
@@ -501,7 +540,7 @@ impl CopyStream {
             Some(high) => BackfillPosition::UpTo(high),
             None => BackfillPosition::Complete,
         };
-        let conn = self.readers.on(source).await?;
+        let conn = self.readers.on(store).await?;
         let all = before + rows;
         checkpoint
             .set_backfill_position(conn, table.id, &copied, all)

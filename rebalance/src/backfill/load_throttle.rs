@@ -102,6 +102,7 @@ impl Throttle {
                 return Some(format!("{} has too many running threads", conn.shard));
             }
             if commit_max_ms > 0
+                && !conn.is_external
                 && let Ok(took) = commit_latency(conn).await
                 && took.as_millis() > commit_max_ms
             {

@@ -2,13 +2,14 @@
 //! catch-up starts on each source.
 
 use crate::ReshardError;
-use crate::backfill::checkpoint::Checkpoint;
+use crate::backfill::checkpoint::{Checkpoint, CheckpointSource};
 use crate::catch_up::change_log;
 use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
 use crate::ddl::{check_constraints, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::{Layout, MOVE_DATABASE};
 use crate::server::connections::{Role, Servers};
+use crate::server::external_claim;
 use crate::server::primaries::Primaries;
 use catalog::{Capability, SameName, ShardId};
 use schema::foreign_key_text::with_indexes;
@@ -42,8 +43,12 @@ pub(crate) async fn prepare(
 ) -> Result<Option<CatchUpStart>, ReshardError> {
     let mut known = CatchUpStart::default();
     for shard in plan.sources() {
-        let mut conn = servers.open(shard, Role::Prepare).await?;
-        if let Some((point, needs_repair)) = checkpoint.resume_point(&mut conn, primaries).await? {
+        let source = CheckpointSource::of(servers, primaries, shard);
+        let mut conn = servers.open(source.store, Role::Prepare).await?;
+        if let Some((point, needs_repair)) = checkpoint
+            .resume_point(&mut conn, &source, primaries)
+            .await?
+        {
             known.points.insert(shard, point);
             known.needs_repair |= needs_repair;
         }
@@ -54,13 +59,13 @@ pub(crate) async fn prepare(
     if plan.serving == Layout::New {
         return Ok(None);
     }
+    discard_checkpoints(servers, plan, checkpoint, primaries).await?;
     let catalog = servers.catalog();
     triggers::create_definers(servers, &catalog, plan).await?;
     create_shadow_tables(servers, plan).await?;
     let mut out = CatchUpStart::default();
     for shard in plan.sources() {
         let mut conn = servers.open(shard, Role::Prepare).await?;
-        checkpoint.clear(&mut conn).await?;
         for table in plan
             .tables
             .iter()
@@ -69,22 +74,45 @@ pub(crate) async fn prepare(
             change_log::start(&mut conn, servers.job, table.id, &table.name).await?;
         }
         let point = start_point(&mut conn).await?;
+        let source = CheckpointSource::of(servers, primaries, shard);
+        if source.store != shard {
+            conn = servers.open(source.store, Role::Prepare).await?;
+        }
         checkpoint
-            .set_start_point(&mut conn, &point, primaries)
+            .set_start_point(&mut conn, &source, &point, primaries)
             .await?;
         out.points.insert(shard, point);
     }
     Ok(Some(out))
 }
 
+/// Deletes the checkpoints of all sources, so that the shadow tables count as empty.
+pub(crate) async fn discard_checkpoints(
+    servers: &Servers,
+    plan: &CopyPlan,
+    checkpoint: Checkpoint,
+    primaries: &Primaries,
+) -> Result<(), ReshardError> {
+    for shard in plan.sources() {
+        let store = CheckpointSource::of(servers, primaries, shard).store;
+        checkpoint
+            .clear(&mut servers.open(store, Role::Prepare).await?)
+            .await?;
+    }
+    Ok(())
+}
+
 async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), ReshardError> {
     // Shards that only give up tables need the database too: the tables are renamed into it.
     for shard in plan.affected_shards() {
-        let make = format!(
-            "CREATE DATABASE IF NOT EXISTS {}",
-            quote_name(MOVE_DATABASE)
-        );
-        servers.open(shard, Role::Prepare).await?.run(&make).await?;
+        let mut conn = servers.open(shard, Role::Prepare).await?;
+        if !conn.is_external {
+            let database = quote_name(MOVE_DATABASE);
+            conn.run(&format!("CREATE DATABASE IF NOT EXISTS {database}"))
+                .await?;
+        } else if plan.targets().contains(&shard) {
+            external_claim::acquire(servers, &mut conn).await?;
+        }
     }
     for table in &plan.tables {
         let Some(model) = table.sources.first().or(table.holders.first()) else {
@@ -109,9 +137,13 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
             ),
             None => check_constraints::for_shadow_table(&create, table, flavor),
         };
-        // The cutover has no time to build the indexes of colocated keys.
+        // The cutover has no time to build the indexes of colocated and restored keys.
         let unique = &table.foreign_key_changes.parent_keys;
-        let keys = table.colocated_keys();
+        let keys = [
+            table.colocated_keys(),
+            table.foreign_key_changes.restored.clone(),
+        ]
+        .concat();
         let unique = if plan.serving == Layout::Old {
             &unique[..]
         } else {

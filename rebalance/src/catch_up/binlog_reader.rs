@@ -13,7 +13,7 @@ use sql::Flavor;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
-use wire::binlog::{BinlogGtid, Event, EventContent, Rows, TableMap, event};
+use wire::binlog::{BinlogGtid, Event, EventContent, RowChange, Rows, TableMap, event};
 
 /// Limit on queued keys; beyond it, reading pauses until some are copied.
 const KEYS_MAX: usize = 1_000_000;
@@ -186,8 +186,12 @@ impl BinlogReader {
         let table = &self.tables[*n];
         let wanted = table.key.logged_columns();
         let open = &mut self.open;
+        let first = open.len();
+        let is_middle = table.middle.is_some();
         let mut unread = false;
-        if !rows.covers_columns(&wanted) || !table.cascades.iter().all(|c| c.is_logged(rows)) {
+        if !rows.covers_columns(&wanted)
+            || !table.cascades.iter().all(|c| c.is_logged(rows, is_middle))
+        {
             return Err(ReshardError::binlog_lost(format!(
                 "a change of {} is in the binary log without its key: set binlog_row_image = FULL",
                 table.name
@@ -200,9 +204,17 @@ impl BinlogReader {
             }
             Ok(())
         })?;
+        let has_new_keys = is_middle
+            && match rows.change {
+                RowChange::Insert => true,
+                RowChange::Update => open[first..]
+                    .chunks(2)
+                    .any(|images| images.first() != images.last()),
+                RowChange::Delete => false,
+            };
         for cascade in &table.cascades {
             let of = cascade.table;
-            match cascade.affected_rows(map, rows)? {
+            match cascade.affected_rows(map, rows, has_new_keys)? {
                 Some(all) => open.extend(all.into_iter().map(|c| (of, c))),
                 None => unread = true,
             }

@@ -4,8 +4,10 @@
 use crate::ReshardError;
 use crate::context::JobContext;
 use crate::cutover::overrun::StageTimes;
+use crate::cutover::stream_barrier;
 use crate::state_machine::{CutoverMachine, CutoverVerdict, Reply, Stage, Task};
-use catalog::{Rejected, ReshardStep};
+use catalog::stream::StreamBarrier;
+use catalog::{Command, Rejected, ReshardStep};
 use meta_client::MetaError;
 use meta_client::clock::now_ms;
 use std::time::Duration;
@@ -44,6 +46,13 @@ pub(crate) async fn run_attempt(
     pause: Duration,
     tables: &mut impl BufferedTables,
 ) -> Result<AttemptOutcome, ReshardError> {
+    // An attempt that begins with an abort must end the buffering, whichever shards are down.
+    if matches!(task, Task::Propose { .. })
+        && let Err(why) = stream_barrier::check_shards(cx).await
+    {
+        return Ok(AttemptOutcome::Aborted(why));
+    }
+    let mut barrier = None;
     let updates = cx.meta.watch();
     let mut buffered_since = None;
     let mut times = StageTimes::default();
@@ -51,7 +60,12 @@ pub(crate) async fn run_attempt(
         |done: Result<(), ReshardError>| done.map_or_else(Reply::Failed, |()| Reply::Done);
     loop {
         let reply = match task {
-            Task::Propose { step, epoch } => propose(cx, step, epoch).await,
+            Task::Propose { step, epoch } => {
+                match marked_command(cx, step, pause, &mut barrier).await {
+                    Ok(command) => propose(cx, command, epoch).await,
+                    Err(why) => Reply::Failed(why),
+                }
+            }
             Task::Run(stage) => {
                 let began = Instant::now();
                 let until = *buffered_since.get_or_insert(began) + pause;
@@ -81,9 +95,30 @@ pub(crate) async fn run_attempt(
     }
 }
 
+/// Returns the command for a step. A cutover gets a `barrier`, which also serves when it is proposed again.
+async fn marked_command(
+    cx: &JobContext,
+    step: ReshardStep,
+    pause: Duration,
+    barrier: &mut Option<StreamBarrier>,
+) -> Result<Command, ReshardError> {
+    if !matches!(step, ReshardStep::Cutover { .. }) {
+        return Ok(cx.command(step));
+    }
+    if barrier.is_none() {
+        let late =
+            |_| ReshardError::new("the change stream was too slow: see shardctl stream status");
+        // It gets a pause of its own, because reverting the cutover would take time too.
+        let until = Instant::now() + pause;
+        let written = timeout_at(until, stream_barrier::write(cx, &step, until)).await;
+        *barrier = written.map_err(late)??;
+    }
+    Ok(cx.command(step).with_barrier(barrier.clone()))
+}
+
 /// Proposes a job step, and waits until the local catalog reflects the metadata service's reply.
-pub(crate) async fn propose(cx: &JobContext, step: ReshardStep, epoch: Option<u64>) -> Reply {
-    let Err(error) = cx.meta.propose(cx.command(step), epoch).await else {
+pub(crate) async fn propose(cx: &JobContext, command: Command, epoch: Option<u64>) -> Reply {
+    let Err(error) = cx.meta.propose(command, epoch).await else {
         return Reply::Done;
     };
     match &error {

@@ -3,10 +3,14 @@
 //! attempt would lose those writes. No proxy serves these tables, so no statement waits for the rename.
 
 use crate::ReshardError;
+use crate::cutover::fenced_rename::FencedRename;
 use crate::ddl::foreign_keys;
+use crate::model::moving_table::CarriedTriggers;
 use crate::model::table_names::Layout;
 use crate::progress::ProgressReporter;
 use crate::server::connections::{Role, Servers};
+use crate::server::external_claim;
+use crate::stored_objects::installation;
 use catalog::table_record::PlacementRecord;
 use catalog::{Catalog, Reshard, ShardId, Table, TableName};
 use schema::size::table_size;
@@ -29,7 +33,11 @@ fn pending_renames<'c>(
     for moved in &reshard.spec.tables {
         let is_there =
             |t: &&Table| catalog.external_server_of(&t.placement).map(|g| g.id) == Some(external);
-        let table = catalog.tables.get(&moved.name).map(|t| &**t);
+        let table = catalog
+            .tables
+            .get(&moved.name)
+            .map(|t| &**t)
+            .filter(|t| !t.is_view());
         let copy = if moved.after == PlacementRecord::Single(external) {
             Layout::New
         } else {
@@ -52,8 +60,22 @@ pub(crate) async fn rename_on(
     external: ShardId,
     conn: &mut ServerConn,
 ) -> Result<(), ReshardError> {
+    let serving = if reshard.phase.is_cut_over() {
+        Layout::New
+    } else {
+        Layout::Old
+    };
+    let triggers_of = |table: &TableName| match &reshard.spec.objects {
+        Some(moves) => CarriedTriggers::of(moves, table, serving).serving,
+        None => Vec::new(),
+    };
     let mut waiting = Vec::new();
     for (table, copy) in pending_renames(servers, catalog, reshard, external) {
+        let triggers = triggers_of(&table.name);
+        let rename = FencedRename::new(&table.name, &copy, &triggers);
+        if rename.is_needed() && table_size(conn, &rename.transit).await?.is_some() {
+            rename.put_away(conn).await?;
+        }
         if table_size(conn, &copy).await?.is_some() {
             waiting.push((table, copy));
         }
@@ -66,9 +88,19 @@ pub(crate) async fn rename_on(
         foreign_keys::add_before_rename(conn, copy, &table.definition.foreign_keys, &copies)
             .await?;
     }
-    let pairs = copies.iter();
-    let pairs = pairs.map(|(name, copy)| format!("{} TO {}", copy.quoted(), name.quoted()));
-    let pairs = Vec::from_iter(pairs).join(", ");
+    let mut pairs = Vec::new();
+    for (name, copy) in copies {
+        let triggers = triggers_of(name);
+        let rename = FencedRename::new(name, copy, &triggers);
+        let current = if rename.is_needed() {
+            rename.bring_in(servers, conn).await?;
+            &rename.transit
+        } else {
+            copy
+        };
+        pairs.push(format!("{} TO {}", current.quoted(), name.quoted()));
+    }
+    let pairs = pairs.join(", ");
     conn.run(&format!("RENAME TABLE {pairs}")).await?;
     for (table, _) in waiting {
         let keys = &table.definition.foreign_keys;
@@ -79,7 +111,7 @@ pub(crate) async fn rename_on(
     Ok(())
 }
 
-/// Renames the pending tables on every external server that has any.
+/// Renames the pending tables on every external server that has any, and activates the stored objects.
 pub(crate) async fn rename_on_all(
     servers: &Servers,
     catalog: &Catalog,
@@ -88,14 +120,40 @@ pub(crate) async fn rename_on_all(
     for external in catalog.external_servers.keys() {
         if !pending_renames(servers, catalog, reshard, *external).is_empty() {
             let mut conn = servers.open(*external, Role::Cutover).await?;
-            rename_on(servers, catalog, reshard, *external, &mut conn).await?;
+            if external_claim::is_held(servers, &mut conn).await? {
+                rename_on(servers, catalog, reshard, *external, &mut conn).await?;
+            }
         }
     }
-    Ok(())
+    installation::activate(servers, catalog, reshard).await
 }
 
-/// Retries [`rename_on_all`] right after a cutover. A job can end without an unreachable external server, and
-/// ends immediately after a rollback, so a short outage must not leave the tables without their names.
+/// Completes a rollback before its job ends. While this fails, the shards keep their copies, which may be the
+/// last ones. An operator gives up on a lost server by setting the rollback window to zero.
+pub(crate) async fn complete_rollback(
+    servers: &Servers,
+    catalog: &Catalog,
+    reshard: &Reshard,
+) -> Result<(), ReshardError> {
+    let has_moved = reshard
+        .spec
+        .tables
+        .iter()
+        .filter_map(|moved| catalog.moved.get(&catalog.tables.get(&moved.name)?.id))
+        .any(|epoch| *epoch > reshard.since);
+    let is_rolled_back = has_moved && !reshard.phase.is_cut_over();
+    if !is_rolled_back || reshard.spec.limits.rollback_window_s == 0 {
+        return Ok(());
+    }
+    rename_on_all(servers, catalog, reshard)
+        .await
+        .map_err(|error| {
+            error.with_context("the rollback is decided, and is retried until it completes")
+        })
+}
+
+/// Retries [`rename_on_all`] right after a cutover. A job can end without an unreachable external server, at
+/// once if it has no rollback window, so a short outage must not leave the tables without their names.
 pub(crate) async fn rename_with_retries(
     servers: &Servers,
     catalog: &Catalog,

@@ -1,13 +1,16 @@
 //! Renames the tables that have an insert fence ([`schema::insert_fence`]), because their shard owns none of
-//! their rows.
+//! their rows, or that carry triggers from or to an external server.
 //!
-//! A table with a trigger cannot be renamed into another database, and a table under its own name must never
-//! lack its fence. So it gets and loses the fence under a *transit name* in its own database.
+//! A table with a trigger cannot be renamed into another database, and direct clients must never find a table
+//! without its fence or triggers. So it gets and loses them under a *transit name* in its own database.
 
 use crate::ReshardError;
+use crate::ddl::triggers;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
+use crate::stored_objects::statements::create_trigger_on;
+use catalog::object_move::ObjectDefinition;
 use catalog::{Placement, ShardId, TableName};
 use schema::insert_fence;
 use shard::ServerConn;
@@ -18,40 +21,63 @@ pub(crate) struct FencedRename<'t> {
     hidden: &'t TableName,
     /// The name in the table's own database.
     pub transit: TableName,
+    triggers: &'t [ObjectDefinition],
+    has_fence: bool,
 }
 
 impl<'t> FencedRename<'t> {
-    /// Describes the rename of a shard's serving table; `None` if it needs no fence.
+    /// Describes the rename of a shard's serving table; `None` if it needs no transit name.
     pub(crate) fn of_serving(table: &'t MovingTable, shard: ShardId) -> Option<Self> {
-        let is_fenced = table.holders.contains(&shard) && excludes(&table.from, shard);
-        is_fenced.then(|| Self::new(table, &table.away))
+        let rename = Self {
+            has_fence: excludes(&table.from, shard),
+            ..Self::new(&table.name, &table.away, &table.carried_triggers.serving)
+        };
+        (table.holders.contains(&shard) && rename.is_needed()).then_some(rename)
     }
 
-    /// Describes the rename of a shard's shadow table; `None` if it needs no fence.
+    /// Describes the rename of a shard's shadow table; `None` if it needs no transit name.
     pub(crate) fn of_shadow(table: &'t MovingTable, shard: ShardId) -> Option<Self> {
-        let is_fenced = table.targets.contains(&shard) && excludes(&table.to, shard);
-        is_fenced.then(|| Self::new(table, &table.shadow))
+        let rename = Self {
+            has_fence: excludes(&table.to, shard),
+            ..Self::new(&table.name, &table.shadow, &table.carried_triggers.target)
+        };
+        (table.targets.contains(&shard) && rename.is_needed()).then_some(rename)
     }
 
-    fn new(table: &MovingTable, hidden: &'t TableName) -> Self {
+    /// Describes the rename of a table without a fence between `name` and `hidden`.
+    pub(crate) fn new(
+        name: &TableName,
+        hidden: &'t TableName,
+        triggers: &'t [ObjectDefinition],
+    ) -> Self {
         // The binlog reader recognizes the job's own statements by the database name.
         let transit = format!("{MOVE_DATABASE}_{}", hidden.table);
         Self {
             hidden,
-            transit: TableName::new(&table.name.database, transit),
+            transit: TableName::new(&name.database, transit),
+            triggers,
+            has_fence: false,
         }
     }
 
-    /// Takes the table from the shadow database to its transit name, and fences it. A server that refuses the
-    /// trigger does not prevent the cutover.
+    /// False if the table can be renamed directly.
+    pub(crate) fn is_needed(&self) -> bool {
+        self.has_fence || !self.triggers.is_empty()
+    }
+
+    /// Takes the table from the shadow database to its transit name, and gives it its triggers and fence. A
+    /// server that refuses the fence does not prevent the cutover.
     pub(crate) async fn bring_in(
         &self,
         servers: &Servers,
         conn: &mut ServerConn,
     ) -> Result<(), ReshardError> {
         rename(conn, self.hidden, &self.transit).await?;
+        for trigger in self.triggers {
+            create_trigger_on(conn, trigger, &self.transit).await?;
+        }
         // The fence could not tell a proxy from a direct client.
-        if !servers.has_proxy_accounts(&conn.shard) {
+        if !self.has_fence || !servers.has_proxy_accounts(&conn.shard) {
             return Ok(());
         }
         let created = insert_fence::create(conn, &self.transit, &self.hidden.table).await;
@@ -67,6 +93,9 @@ impl<'t> FencedRename<'t> {
     /// Takes the table from its transit name to the shadow database.
     pub(crate) async fn put_away(&self, conn: &mut ServerConn) -> Result<(), ReshardError> {
         insert_fence::drop_from(conn, &self.transit).await?;
+        if !self.triggers.is_empty() {
+            triggers::sync(conn, &self.transit, &[]).await?;
+        }
         rename(conn, &self.transit, self.hidden).await
     }
 }

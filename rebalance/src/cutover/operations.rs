@@ -22,6 +22,7 @@ use crate::ddl::{foreign_keys, triggers};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::server::connections::{Role, Servers};
+use crate::server::external_claim;
 use crate::server::fencing::Fence;
 use crate::server::table_locks::{no_wait, try_lock, wait_briefly};
 use crate::verify::Verifier;
@@ -209,6 +210,9 @@ impl<'r> Cutover<'r> {
         let mut others = BTreeMap::new();
         for shard in plan.affected_shards() {
             let mut conn = servers.open(shard, Role::Cutover).await?;
+            if conn.is_external {
+                external_claim::acquire(servers, &mut conn).await?;
+            }
             if has_foreign_keys(plan) {
                 conn.run(foreign_keys::SETTINGS).await?;
             } else {
@@ -494,10 +498,18 @@ impl<'r> Cutover<'r> {
             serving: self.plan.serving.other(),
             ..self.shared.checkpoint
         };
-        let primaries = &self.shared.primaries;
-        let begun = run_on_all(&mut self.conns, |_, conn| async move {
-            if let Some(end) = conn.binlog_end().await? {
-                back.set_start_point(conn, &end, primaries).await?;
+        let shared = self.shared;
+        let ends = run_on_all(&mut self.conns, |_, conn| async move {
+            Ok(conn.binlog_end().await?)
+        });
+        let ends = &collect_results(ends.await)?;
+        let begun = run_on_all(&mut self.conns, |shard, conn| async move {
+            for (server, end) in ends {
+                let source = shared.checkpoint_source(*server);
+                if let Some(end) = end.as_ref().filter(|_| source.store == shard) {
+                    back.set_start_point(conn, &source, end, &shared.primaries)
+                        .await?;
+                }
             }
             Ok(())
         });

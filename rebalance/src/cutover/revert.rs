@@ -10,6 +10,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::server::connections::{Role, Servers};
 use crate::state_machine::{CutoverName, CutoverRole, ExistingNames, revert_renames};
+use crate::stored_objects::events;
 use catalog::reshard::ReshardMethod;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;
@@ -27,6 +28,9 @@ pub(crate) async fn revert_cutover(servers: &Servers, plan: &CopyPlan) -> Result
         .await
         .into_iter()
         .collect::<Result<(), _>>()?;
+    if let Some(moves) = &plan.objects {
+        events::resume(servers, moves, plan.serving_side()).await?;
+    }
     refresh_views_of_altered(servers, plan).await
 }
 
@@ -40,7 +44,21 @@ pub(crate) async fn refresh_views_of_altered(
     refresh_views(&servers.meta, &servers.shards, &names, set_definitions).await
 }
 
+/// True for an external server that only receives tables, which it does after the attempt.
+fn is_untouched(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> bool {
+    servers.is_external(shard)
+        && plan
+            .tables
+            .iter()
+            .all(|table| !table.holders.contains(&shard))
+        && plan.staying.iter().all(|child| child.shard != shard)
+}
+
 async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result<(), ReshardError> {
+    // Statements stay buffered until the revert succeeds, so it must not depend on such a server.
+    if is_untouched(servers, plan, shard) {
+        return Ok(());
+    }
     let mut conn = servers.open(shard, Role::Cutover).await?;
     if has_foreign_keys(plan) {
         conn.run(foreign_keys::SETTINGS).await?;

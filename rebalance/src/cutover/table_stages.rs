@@ -9,6 +9,7 @@ use crate::cutover::revert::{refresh_views_of_altered, revert_cutover};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::Layout;
 use crate::state_machine::Stage;
+use crate::stored_objects::{events, installation};
 use crate::verify::Verifier;
 use catalog::table_record::PlacementRecord;
 use catalog::{Change, Reshard};
@@ -43,7 +44,12 @@ impl BufferedTables for TableCutover<'_> {
             Stage::Settle => cutover.settle(until).await,
             Stage::MoveRows => cutover.move_rows(self.tasks).await,
             Stage::CommitRows => cutover.commit_rows().await,
-            Stage::RenameAway => cutover.rename_away(until).await,
+            Stage::RenameAway => {
+                if let Some(moves) = &self.plan.objects {
+                    events::suspend(&self.cx.servers, moves, self.plan.serving_side()).await?;
+                }
+                cutover.rename_away(until).await
+            }
             Stage::CatchUp => {
                 cutover
                     .apply_final_changes(until, verifier, self.mismatches)
@@ -59,6 +65,7 @@ impl BufferedTables for TableCutover<'_> {
             }
             Stage::RenameIn => {
                 cutover.rename_in(until).await?;
+                installation::create_inbound_views(&self.cx.servers, self.plan).await?;
                 refresh_views_of_altered(&self.cx.servers, self.plan).await?;
                 raise_ids(self.cx, self.job, self.plan, cutover).await
             }

@@ -1,4 +1,4 @@
-//! Translates table definitions for moves between an external server and the shards, which run different
+//! Translates table definitions for moves between an external server and shards that run different
 //! engines (MySQL and MariaDB). The target server validates the translation: an empty table is created there,
 //! read back and dropped.
 
@@ -8,7 +8,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::external_server::Translation;
-use catalog::{Catalog, ShardId, Table, TableDefinition, TableName};
+use catalog::{Catalog, Placement, ShardId, Table, TableDefinition, TableName};
 use errors::number::{
     ER_BAD_FIELD_ERROR, ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN, ER_KEY_COLUMN_DOES_NOT_EXITS,
 };
@@ -29,8 +29,8 @@ const UNKNOWN_COLUMN: [u16; 3] = [
     ER_CHECK_CONSTRAINT_REFERS_UNKNOWN_COLUMN,
 ];
 
-/// A translated definition, or every obstacle to the translation.
-pub type TranslationResult = Result<Translation, Vec<String>>;
+/// A translated definition, or every obstacle to the translation. Servers of the same kind need none.
+pub type TranslationResult = Result<Option<Translation>, Vec<String>>;
 
 /// Translates a table from server `from` to server `to`, applying the substitutions in `collations`.
 pub async fn translate(
@@ -46,6 +46,10 @@ pub async fn translate(
     let before = &table.definition;
     let mut source = servers.connect(from).await?;
     let mut target = servers.connect(to).await?;
+    let flavors = [&source, &target].map(|c| Flavor::from_version(&c.version));
+    if flavors[0].mariadb == flavors[1].mariadb {
+        return Ok(Ok(None));
+    }
     let (create, default) = read_definition(&mut source, name).await?;
     if let Some(why) = schema_drift(&mut source, table).await? {
         return Ok(Err(vec![why]));
@@ -62,7 +66,6 @@ pub async fn translate(
             usable.insert(collation, &format!("{charset}_bin"));
         }
     }
-    let flavors = [&source, &target].map(|c| Flavor::from_version(&c.version));
     let draft = TranslatedTable::of(&create, before, &default, flavors, &usable);
     let unreadable = || ReshardError::new(format!("the definition of {name} could not be read"));
     let draft = draft.ok_or_else(unreadable)?;
@@ -85,11 +88,11 @@ pub async fn translate(
     found.extend(mismatches(before, &after, &usable).into_iter().map(text));
     after.foreign_keys.clone_from(&before.foreign_keys);
     Ok(if found.is_empty() {
-        Ok(Translation {
+        Ok(Some(Translation {
             create,
             before: before.clone(),
             after: Arc::new(after),
-        })
+        }))
     } else {
         Err(found)
     })
@@ -208,7 +211,7 @@ impl TrialTable {
     }
 }
 
-/// Finds obstacles that have appeared for cross-engine moves: applications of an external server can alter
+/// Finds obstacles that have appeared for a migration: applications of an external server can alter
 /// its tables and create new ones at any time.
 pub(crate) async fn find_obstacles(
     servers: &Servers,
@@ -216,7 +219,12 @@ pub(crate) async fn find_obstacles(
     plan: &CopyPlan,
 ) -> Result<Vec<String>, ReshardError> {
     let mut out = Vec::new();
-    for table in plan.tables.iter().filter(|t| t.cross_engine.is_some()) {
+    let is_external = |placement: &Placement| catalog.external_server_of(placement).is_some();
+    for table in plan
+        .tables
+        .iter()
+        .filter(|t| is_external(&t.from) || is_external(&t.to))
+    {
         let name = &table.name;
         for shard in &table.targets {
             let mut conn = servers.connect(*shard).await?;
@@ -232,7 +240,7 @@ pub(crate) async fn find_obstacles(
 }
 
 /// Describes how the server's table differs from its definition in the catalog, if it does.
-async fn schema_drift(
+pub(crate) async fn schema_drift(
     conn: &mut ServerConn,
     known: &Table,
 ) -> Result<Option<String>, ReshardError> {

@@ -4,10 +4,11 @@
 use crate::ReshardError;
 use crate::server::connections::Servers;
 use catalog::reshard::TableMove;
-use catalog::{Catalog, Command, Placement, TableName};
+use catalog::{Capability, Catalog, Command, Placement, TableName};
 use router::analyze::routine::{RoutineObstacle, routing};
 use schema::dependents::{SearchScope, TableDistribution, dependents};
 use schema::routine::{RoutineSync, lock};
+use std::collections::BTreeSet;
 
 /// Finds the routines that use the moved tables. Also returns an obstacle for each other object that does:
 /// after the move it would find no table, or only some of the rows. Views are checked separately.
@@ -18,7 +19,8 @@ async fn search<'a>(
 ) -> Result<(RoutineSync<'a>, Vec<String>), ReshardError> {
     let mut sync = RoutineSync::new(&servers.shards, catalog);
     let mut obstacles = Vec::new();
-    for moved in moves {
+    let mut sources = BTreeSet::new();
+    for moved in &within_cluster(catalog, moves) {
         let name = &moved.name;
         let placement = catalog.tables.get(name).map(|t| &t.placement);
         let shards = match placement {
@@ -34,18 +36,31 @@ async fn search<'a>(
             if !matches!(placement, Some(Placement::Single(_))) {
                 found.retain(|object| object.routine_id().is_some());
             }
-            if servers.is_external(shard) {
-                sync.blockers.extend(found.iter().map(ToString::to_string));
-            } else {
-                found.extend(sync.dynamic_procedures(shard, &name.database).await?);
-                sync.add_dependents(shard, found).await?;
+            found.extend(sync.dynamic_procedures(shard, &name.database).await?);
+            sync.add_dependents(shard, found).await?;
+            if moved.is_copied() && catalog.shard_has(shard, Capability::StoredObjects) {
+                sources.insert((shard, name.database.clone()));
             }
             let shard = servers.name(shard);
             let blocks = |object| format!("the {object} uses {name} on {shard}: drop it first");
             obstacles.extend(std::mem::take(&mut sync.blockers).into_iter().map(blocks));
         }
     }
+    for (shard, database) in sources {
+        sync.add_table_free_functions(shard, &database).await?;
+    }
+    let blocks =
+        |object| format!("the {object} cannot be copied to the other shards: create that user");
+    obstacles.extend(std::mem::take(&mut sync.blockers).into_iter().map(blocks));
     Ok((sync, obstacles))
+}
+
+/// Returns the moves that involve no external server. For the others, see [`crate::stored_objects`].
+pub(crate) fn within_cluster(catalog: &Catalog, moves: &[TableMove]) -> Vec<TableMove> {
+    let within = moves
+        .iter()
+        .filter(|moved| catalog.external_end_of(moved).is_none());
+    within.cloned().collect()
 }
 
 /// Reports the stored programs that would stop working at the cutover.

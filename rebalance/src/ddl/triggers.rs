@@ -46,7 +46,15 @@ pub(crate) async fn drop_known(
     conn: &mut ServerConn,
     table: &MovingTable,
 ) -> Result<(), ReshardError> {
-    let there = names(conn, &table.name).await?;
+    let mut there = names(conn, &table.name).await?;
+    // These are dropped after the rename, because direct clients write until then.
+    there.retain(|name| {
+        table
+            .carried_triggers
+            .serving
+            .iter()
+            .all(|t| t.name.table != *name)
+    });
     let unknown = there
         .iter()
         .find(|n| !table.triggers.iter().any(|t| t.name == **n));

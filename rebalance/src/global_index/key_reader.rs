@@ -8,6 +8,7 @@ use errors::number::ER_NO_SUCH_TABLE;
 use router::plan::global_keys::{
     GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals,
 };
+use schema::generated_columns::select_items;
 use shard::{ServerConn, ShardError};
 use sql::ident::quote_name;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub(super) const CHUNK_ROWS: u32 = 2_000;
 /// Values per statement. MariaDB turns longer IN lists into subqueries.
 pub(super) const BATCH_VALUES: usize = 500;
 
-/// A position in the order of a key.
+/// A position in the order of [`GlobalKeys::scan_key`].
 pub(super) type Bound = Vec<Literal>;
 
 /// Reads one unique key of one table.
@@ -39,7 +40,8 @@ pub(super) fn shared_lock(conn: &ServerConn) -> &'static str {
 
 impl KeyReader {
     pub(super) fn new(keys: Arc<GlobalKeys>, key: TrackedKey) -> Result<Self, IndexError> {
-        let columns = Vec::from_iter(key.columns.iter().map(|at| &keys.columns[*at].column));
+        let scanned = keys.scan_key(&key).columns.iter();
+        let columns = Vec::from_iter(scanned.map(|at| &keys.columns[*at].column));
         let order = PrimaryKey::of_columns(&columns).map_err(|why| {
             let key = &key.name;
             let table = &keys.table.name;
@@ -58,7 +60,14 @@ impl KeyReader {
         let mut columns = Vec::new();
         for (n, at) in self.key.columns.iter().enumerate() {
             let mut part = self.keys.columns[*at].clone();
-            part.column.name = entry_column(n);
+            let Some(column) = index.definition.column(&entry_column(n)) else {
+                return Err(IndexError::Unindexable(format!(
+                    "the index table {} lacks a column",
+                    index.name
+                )));
+            };
+            part.column = column.clone();
+            part.prefix = None;
             columns.push(part);
         }
         let key = TrackedKey {
@@ -93,13 +102,28 @@ impl KeyReader {
     }
 
     fn names(&self) -> impl Iterator<Item = String> {
-        let columns = self.key.columns.iter();
+        let columns = self.keys.scan_key(&self.key).columns.iter();
         columns.map(|at| quote_name(&self.keys.columns[*at].column.name))
     }
 
+    fn before_images(&self) -> String {
+        let table = &self.keys.table;
+        let names = Vec::from_iter(
+            self.keys
+                .columns
+                .iter()
+                .map(|part| part.column.name.clone()),
+        );
+        before_images(&table.name, &select_items(&table.definition, &names))
+    }
+
     fn source(&self) -> String {
+        self.source_by(self.keys.scan_key(&self.key))
+    }
+
+    fn source_by(&self, key: &TrackedKey) -> String {
         let table = self.keys.table.name.quoted();
-        let index = quote_name(&self.key.name);
+        let index = quote_name(&key.name);
         format!("{table} FORCE INDEX ({index})")
     }
 
@@ -169,7 +193,7 @@ impl KeyReader {
             .await?;
         }
         let table = self.source();
-        let images = before_images(name);
+        let images = self.before_images();
         conn.run("BEGIN").await?;
         let last = self.bound(conn, &above(&table, &None)).await?;
         let last = or_no_undo_log(self.bound(conn, &above(&images, &last)).await)?.or(last);
@@ -194,11 +218,12 @@ impl KeyReader {
 
     fn validate(&self, rows: Vec<RowValues>) -> Result<Vec<RowValues>, IndexError> {
         rows.iter()
+            .filter(|row| self.key.value(row).is_some())
             .map(|row| Ok(self.keys.read_row(row)?))
             .collect()
     }
 
-    /// Reads the rows that match a condition on the key.
+    /// Reads the rows in a range that have a value of the key.
     pub(super) async fn read(
         &self,
         conn: &mut ServerConn,
@@ -215,7 +240,7 @@ impl KeyReader {
         conn: &mut ServerConn,
         range: &str,
     ) -> Result<Vec<RowValues>, IndexError> {
-        let rest = format!("{} WHERE {range}", before_images(&self.keys.table.name));
+        let rest = format!("{} WHERE {range}", self.before_images());
         self.validate(or_no_undo_log(self.select(conn, &rest).await)?)
     }
 
@@ -226,9 +251,10 @@ impl KeyReader {
         values: &[&KeyTuple],
     ) -> Result<Vec<RowValues>, IndexError> {
         let mut rows = Vec::new();
-        for some in values.chunks(BATCH_VALUES) {
+        for some in values.chunks(self.keys.batch_size(&self.key, BATCH_VALUES)) {
             let condition = self.keys.row_condition(&self.key, some);
-            rows.extend(self.read(conn, &condition, "").await?);
+            let rest = format!("{} WHERE {condition}", self.source_by(&self.key));
+            rows.extend(self.validate(self.select(conn, &rest).await?)?);
         }
         Ok(rows)
     }

@@ -7,6 +7,8 @@ use crate::cutover::external_rename;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::table_names::Layout;
 use crate::server::connections::{Role, Servers};
+use crate::server::external_claim;
+use crate::stored_objects::installation;
 use catalog::{Catalog, Reshard, ShardId};
 
 /// Drops the job's shadow tables and checkpoints.
@@ -32,7 +34,7 @@ pub(crate) async fn clean_up(
             done => done?,
         }
     }
-    Ok(())
+    installation::finish_shards(servers, catalog, reshard).await
 }
 
 fn is_unreachable_external(servers: &Servers, shard: ShardId, error: &ReshardError) -> bool {
@@ -47,6 +49,9 @@ async fn clean_up_on(
 ) -> Result<(), ReshardError> {
     let job = servers.job;
     let mut conn = servers.open(shard, Role::Prepare).await?;
+    if conn.is_external && !external_claim::is_held(servers, &mut conn).await? {
+        return Ok(());
+    }
     // Rename pending tables first, so that a serving table is not dropped.
     external_rename::rename_on(servers, catalog, reshard, shard, &mut conn).await?;
     let moved = reshard.spec.tables.iter();
@@ -57,6 +62,13 @@ async fn clean_up_on(
             let name = copy.name(job, id).quoted();
             conn.run(&format!("DROP TABLE IF EXISTS {name}")).await?;
         }
+    }
+    if conn.is_external {
+        // The next step opens a connection with this role.
+        drop(conn);
+        installation::finish_external(servers, catalog, reshard).await?;
+        let mut conn = servers.open(shard, Role::Prepare).await?;
+        return external_claim::release(servers, &mut conn).await;
     }
     for serving in [Layout::Old, Layout::New] {
         Checkpoint { job, serving }.clear(&mut conn).await?;

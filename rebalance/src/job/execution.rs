@@ -14,6 +14,7 @@ use crate::server::connections::Servers;
 use crate::state_machine::{CutoverMachine, JobAction, Reply, Stage, should_end};
 use catalog::{ReshardPhase, ReshardStep};
 use meta_client::clock::now_ms;
+use peers::BarrierTarget;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -29,7 +30,9 @@ pub(crate) async fn run(cx: JobContext) -> Result<(), ReshardError> {
         let plan = || CopyPlan::of(&catalog, cx.job(), &reshard).map_err(ReshardError::new);
         match JobAction::of(&reshard, now_ms()) {
             JobAction::End => {
-                match propose(&cx, ReshardStep::StartCleanup, Some(catalog.epoch)).await {
+                external_rename::complete_rollback(&cx.servers, &catalog, &reshard).await?;
+                let start = cx.command(ReshardStep::StartCleanup);
+                match propose(&cx, start, Some(catalog.epoch)).await {
                     Reply::Done | Reply::Stale => {}
                     Reply::Failed(why) | Reply::Unknown(why) => return Err(why),
                 }
@@ -88,6 +91,9 @@ async fn work(
         .filter(|(_, reshard)| !reshard.phase.is_buffering())
     {
         external_rename::rename_on_all(&cx.servers, &catalog, &reshard).await?;
+        if reshard.phase.is_cut_over() && catalog.is_migration(&reshard.spec.tables) {
+            wait_for_proxies(cx, catalog.epoch).await;
+        }
     }
     let is_rollback = plan.serving == Layout::New;
     let is_rebuild = plan.tables.iter().any(|t| t.conversion.is_some());
@@ -112,6 +118,19 @@ async fn work(
         _ => {}
     }
     done
+}
+
+/// Delays the report of a cutover until every proxy has it: applications are then pointed at any of them.
+async fn wait_for_proxies(cx: &JobContext, epoch: u64) {
+    let wanted = BarrierTarget {
+        epoch,
+        tables: Vec::new(),
+        except: None,
+    };
+    let timeouts = cx.peers.timeouts(Duration::ZERO);
+    if let Err(error) = cx.peers.wait_for_epoch(&wanted, timeouts).await {
+        tracing::warn!(job = cx.job().0, %error, "a proxy has not applied the cutover yet");
+    }
 }
 
 /// Waits for the job to end. The old tables may hold the only copy of the rows, so only an operator or the

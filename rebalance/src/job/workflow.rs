@@ -8,7 +8,7 @@ use crate::backfill::copy_stream::{
 use crate::backfill::load_throttle::Throttle;
 use crate::backfill::rate_limit::rest_time;
 use crate::backfill::row_diff::Mismatch;
-use crate::backfill::setup::prepare;
+use crate::backfill::setup::{discard_checkpoints, prepare};
 use crate::catch_up::binlog_reader::read_binlog;
 use crate::catch_up::change_log::ChangeLogReader;
 use crate::catch_up::change_queue::ChangeQueue;
@@ -19,16 +19,18 @@ use crate::cutover::drain::wait_for_calls;
 use crate::cutover::operations::Cutover;
 use crate::cutover::table_stages::TableCutover;
 use crate::cutover::{blockers, external_rename};
-use crate::ddl::routines;
+use crate::ddl::{restored_keys, routines};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::Layout;
+use crate::preflight::external_server::MissingGrants;
 use crate::preflight::job_checks::{keeps_placements, server_obstacles};
 use crate::progress::STAGE_READY;
 use crate::server::connections::Role;
 use crate::server::fencing::{Unfenceable, find_unfenceable};
 use crate::server::primaries::Primaries;
 use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
+use crate::stored_objects::installation;
 use crate::verify::{PassProgress, Verifier, VerifyPass};
 use catalog::{Capability, Reshard, ShardId};
 use futures_util::future::try_join_all;
@@ -47,8 +49,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const FENCING_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a new proxy may take to create its accounts.
 const ACCOUNT_GRACE: Duration = Duration::from_secs(1);
-/// The lowest replica server id used for reading a shard's binlog; far above the usual ids of replicas.
-const SERVER_ID: u32 = 1 << 30;
+/// How often an external server that lacks privileges for the cutover is asked again.
+const GRANTS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Whether every proxy can be fenced.
 enum Fencing {
@@ -120,7 +122,7 @@ impl<'c> Workflow<'c> {
             let tables = tables.clone();
             let queue = changes.clone();
             if conn.has(Capability::Binlog) {
-                let server_id = SERVER_ID + (job.0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
+                let server_id = cx.servers.reader_id(source);
                 tasks.spawn_local(read_binlog(source, conn, server_id, from, tables, queue));
             } else {
                 tasks.spawn_local(
@@ -159,17 +161,31 @@ impl<'c> Workflow<'c> {
     /// Discards the checkpoints after the binlog has lost changes that were not read yet.
     pub(crate) async fn discard_progress(&mut self) -> Result<(), ReshardError> {
         self.tasks.shutdown().await;
-        for source in self.streams.keys() {
-            let mut conn = self.cx.servers.open(*source, Role::Prepare).await?;
-            self.shared.checkpoint.clear(&mut conn).await?;
-        }
-        Ok(())
+        let shared = &self.shared;
+        discard_checkpoints(
+            &shared.servers,
+            &self.plan,
+            shared.checkpoint,
+            &shared.primaries,
+        )
+        .await
+    }
+
+    /// Shows the privileges that the cutover lacks. Returns when to check again, if there are any.
+    async fn report_missing_grants(&self) -> Result<Option<Instant>, ReshardError> {
+        let missing = MissingGrants::read(&self.cx.servers, &self.plan)
+            .await?
+            .statements();
+        let next = (!missing.is_empty()).then(|| Instant::now() + GRANTS_INTERVAL);
+        self.cx.report.record_missing_grants(missing);
+        Ok(next)
     }
 
     /// Runs until the job changes phase in the catalog or is to end.
     pub(crate) async fn until_next_phase(&mut self) -> Result<(), ReshardError> {
         let mut attempts = AttemptSchedule::new();
         let mut compares_at = Instant::now();
+        let mut checks_grants_at = Some(Instant::now());
         loop {
             check_streams(&self.streams)?;
             let Some((_, reshard)) = self.cx.current() else {
@@ -182,6 +198,9 @@ impl<'c> Workflow<'c> {
             {
                 self.tasks.shutdown().await;
                 return Ok(());
+            }
+            if checks_grants_at.is_some_and(|at| at <= Instant::now()) {
+                checks_grants_at = self.report_missing_grants().await?;
             }
             let limits = &reshard.spec.limits;
             let report = &self.cx.report;
@@ -209,7 +228,7 @@ impl<'c> Workflow<'c> {
                 self.compare().await?;
                 compares_at =
                     Instant::now() + rest_time(0, began.elapsed(), 0, limits.work_percent_max);
-            } else if self.pass.is_none() && self.cx.should_cut_over() && attempts.is_due() {
+            } else if self.may_cut_over() && attempts.is_due() {
                 self.kill_old_transactions(&reshard).await;
                 if self.attempt(&reshard, &mut attempts).await? {
                     return Ok(());
@@ -222,15 +241,23 @@ impl<'c> Workflow<'c> {
         }
     }
 
+    /// True if a cutover is wanted, and no verification is running or due: the attempt would buffer
+    /// statements only to be aborted.
+    fn may_cut_over(&self) -> bool {
+        self.pass.is_none() && !self.shared.needs_verification.get() && self.cx.should_cut_over()
+    }
+
     /// Starts a new verification if the last one is invalidated; in the rollback window, only once a rollback
-    /// is requested or a repair is needed.
+    /// is requested or a repair may be needed.
     fn restart_verification(&mut self, reshard: &Reshard) {
-        let is_needed = self.plan.serving == Layout::Old || wants_cutover(reshard);
+        let is_needed =
+            self.plan.serving == Layout::Old || wants_cutover(reshard) || self.shared.has_chains;
         let needs_repair = self.shared.needs_repair.get();
         match &self.pass {
             // The pass has not started, and will see everything written so far.
             Some(pass) if pass.is_new() => self.shared.needs_verification.set(false),
-            None if needs_repair || is_needed && self.shared.needs_verification.take() => {
+            None if needs_repair || is_needed && self.shared.needs_verification.get() => {
+                self.shared.needs_verification.set(false);
                 self.pass = Some(VerifyPass::new(self.shared.clone()));
             }
             _ => {}
@@ -295,6 +322,11 @@ impl<'c> Workflow<'c> {
                 if !self.shared.needs_verification.get() {
                     self.shared.needs_repair.set(false);
                 }
+                if self.shared.has_chains {
+                    self.cx
+                        .report
+                        .record_chain_verification(self.shared.needs_verification.get());
+                }
             }
         }
         Ok(())
@@ -330,6 +362,12 @@ impl<'c> Workflow<'c> {
         let Some((catalog, reshard)) = cx.current() else {
             return Ok(None);
         };
+        if let Some(text) = MissingGrants::read(&cx.servers, &self.plan)
+            .await?
+            .message("the cutover")
+        {
+            return Ok(Some(ReshardError::new(text)));
+        }
         let found = server_obstacles(&cx.servers, &catalog, &self.plan, &reshard).await?;
         if let Some(first) = found.first() {
             return Ok(Some(ReshardError::new(first)));
@@ -337,6 +375,8 @@ impl<'c> Workflow<'c> {
         if keeps_placements(&reshard.spec.tables) {
             return Ok(None);
         }
+        installation::prepare(&cx.servers, &catalog, &self.plan).await?;
+        restored_keys::add_to_shadows(&cx.servers, &self.plan).await?;
         let routines = routines::install(&cx.servers, &reshard.spec.tables).await?;
         Ok(wait_for_calls(&cx.servers, &cx.peers, routines).await.err())
     }
@@ -366,7 +406,7 @@ impl<'c> Workflow<'c> {
             return Ok(false);
         }
         // Reducing the lag can take seconds, during which the goal may change.
-        if !cx.should_cut_over() {
+        if !self.may_cut_over() {
             return Ok(false);
         }
         let mut tables = TableCutover {
@@ -386,7 +426,9 @@ impl<'c> Workflow<'c> {
                 tracing::info!(job = cx.job().0, ?waited, "cutover committed");
                 cx.report.record_cutover(waited);
                 self.tasks.shutdown().await;
-                if let Some((catalog, reshard)) = cx.current() {
+                if let Some((catalog, reshard)) = cx.current()
+                    && reshard.phase.is_cut_over()
+                {
                     external_rename::rename_with_retries(
                         &cx.servers,
                         &catalog,
@@ -413,6 +455,7 @@ impl<'c> Workflow<'c> {
 
     /// Restarts the streams from their checkpoints after an aborted attempt.
     async fn resume(&mut self) -> Result<(), ReshardError> {
+        self.tasks.shutdown().await;
         let mut mismatches = std::mem::take(&mut self.mismatches);
         mismatches.extend(mismatches_of(&self.streams));
         let again = Workflow::begin(self.cx, self.plan.clone(), None).await?;
@@ -420,7 +463,8 @@ impl<'c> Workflow<'c> {
         let is_rollback = self.plan.serving == Layout::New;
         let is_unsure =
             |t: &MovingTable| t.may_collide() || is_rollback && t.cross_engine.is_some();
-        if !self.plan.tables.iter().any(is_unsure) {
+        let has_broken_chain = self.shared.has_chains && self.shared.open_batches.get() > 0;
+        if !has_broken_chain && !self.plan.tables.iter().any(is_unsure) {
             // Interrupted writes are repeated, and the server repeats its warnings.
             again
                 .shared

@@ -6,6 +6,13 @@ use crate::model::primary_key::{ChangedRows, PrimaryKey};
 use wire::Malformed;
 use wire::binlog::{FieldValue, RowChange, Rows, TableMap};
 
+/// A table that loses rows by a cascade, and passes that on to its children.
+#[derive(Debug, Clone)]
+pub(crate) struct MiddleTable {
+    /// True if a copied row can replace a shadow row that has another primary key.
+    pub can_displace: bool,
+}
+
 /// A foreign key through which changes to this table cascade to a child table.
 #[derive(Debug, Clone)]
 pub(crate) struct Cascade {
@@ -13,24 +20,30 @@ pub(crate) struct Cascade {
     pub table: usize,
     /// The child's columns, with the positions and types of the parent columns that they reference.
     pub references: PrimaryKey,
-    /// True if the action can set the child's columns to NULL.
-    pub sets_null: bool,
+    /// Selects from a parent row whether rows can reference it, and then the referenced values.
+    pub referenced_list: String,
+    /// True if the child's rows are found through its shadow table.
+    pub is_by_shadow: bool,
+    /// True if an update changes columns of the child that are needed to follow further cascades.
+    pub changes_keys: bool,
 }
 
 impl Cascade {
-    /// True if the row event includes the referenced columns.
-    pub(crate) fn is_logged(&self, rows: &Rows<'_>) -> bool {
-        rows.change == RowChange::Insert || rows.covers_columns(&self.references.logged_columns())
+    /// True if the row event includes the referenced columns, or does not need them.
+    pub(crate) fn is_logged(&self, rows: &Rows<'_>, is_middle: bool) -> bool {
+        rows.change == RowChange::Insert && !is_middle
+            || rows.covers_columns(&self.references.logged_columns())
     }
 
     /// Returns conditions for the child rows that reference a changed row; `None` if a value cannot be
-    /// decoded.
+    /// decoded. `has_new_keys` is true if the event gives rows of a middle table their primary keys.
     pub(crate) fn affected_rows(
         &self,
         map: &TableMap,
         rows: &Rows<'_>,
+        has_new_keys: bool,
     ) -> Result<Option<Vec<ChangedRows>>, Malformed> {
-        if rows.change == RowChange::Insert {
+        if rows.change == RowChange::Insert && !has_new_keys {
             return Ok(Some(Vec::new()));
         }
         let mut all = Vec::new();
@@ -49,15 +62,23 @@ impl Cascade {
         } else {
             1
         };
-        let changed = all.chunks(of_row).filter(|r| r.len() < 2 || r[0] != r[1]);
-        let conditions = changed.flatten().flatten();
-        let named = conditions.map(|c| {
-            if self.sets_null {
-                ChangedRows::ByShadow(c.as_str().into())
-            } else {
-                ChangedRows::Row(c.as_str().into())
+        let mut named = Vec::new();
+        for images in all.chunks(of_row) {
+            let is_updated = images.first() != images.last();
+            if is_updated && self.changes_keys {
+                named.push(ChangedRows::Unknown);
             }
-        });
-        Ok(is_read.then(|| named.collect()))
+            let conditions = images
+                .iter()
+                .flatten()
+                .map(|c| Box::<str>::from(c.as_str()));
+            let cascades = is_updated || rows.change == RowChange::Delete;
+            if cascades && !self.is_by_shadow {
+                named.extend(conditions.map(ChangedRows::Row));
+            } else if cascades || has_new_keys {
+                named.extend(conditions.map(ChangedRows::ByShadow));
+            }
+        }
+        Ok(is_read.then_some(named))
     }
 }

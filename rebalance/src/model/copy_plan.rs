@@ -3,13 +3,15 @@
 use crate::model::foreign_key_rules::{
     StayingChild, check_foreign_keys, register_cascades, staying_children,
 };
-use crate::model::moving_table::{MovingTable, moving_table};
+use crate::model::moving_table::{CarriedTriggers, MovingTable, moving_table};
 use crate::model::row_move_plan;
 use crate::model::table_names::Layout;
+use catalog::object_move::ObjectMoves;
 use catalog::reshard::{ReshardMethod, TableMove};
-use catalog::{Catalog, JobId, Reshard, ShardId, TableName};
+use catalog::{Catalog, CutoverSide, JobId, Reshard, ShardId, TableName};
 use router::analyze::views::Views;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The tables that a job copies, with their sources and targets.
 #[derive(Debug, Clone)]
@@ -23,6 +25,8 @@ pub(crate) struct CopyPlan {
     /// By shard, the tables whose statements are buffered during cutover, including referenced tables that do
     /// not move.
     pub buffered: BTreeMap<ShardId, Vec<TableName>>,
+    /// Set if tables move from or to an external server.
+    pub objects: Option<Arc<ObjectMoves>>,
 }
 
 impl CopyPlan {
@@ -41,6 +45,7 @@ impl CopyPlan {
                 tables: Vec::new(),
                 staying: Vec::new(),
                 buffered: BTreeMap::new(),
+                objects: None,
             });
         }
         // Views are not copied: they read whichever table has the name.
@@ -53,6 +58,13 @@ impl CopyPlan {
         let mut tables = tables.collect::<Result<Vec<_>, _>>()?;
         let views = Views::of(catalog);
         for table in &mut tables {
+            if let Some(moves) = &reshard.spec.objects
+                && (table.holders.contains(&moves.external)
+                    || table.targets.contains(&moves.external))
+            {
+                table.triggers.clear();
+                table.carried_triggers = CarriedTriggers::of(moves, &table.name, serving);
+            }
             table
                 .views
                 .extend(views.over(std::slice::from_ref(&table.name)));
@@ -70,7 +82,13 @@ impl CopyPlan {
             staying,
             tables,
             buffered,
+            objects: reshard.spec.objects.clone(),
         })
+    }
+
+    /// Returns the side of the cutover that currently serves.
+    pub(crate) fn serving_side(&self) -> CutoverSide {
+        CutoverSide::target(self.serving == Layout::New).other()
     }
 
     fn shards(&self, of: impl Fn(&MovingTable) -> &Vec<ShardId>) -> Vec<ShardId> {
@@ -96,11 +114,16 @@ impl CopyPlan {
         self.shards(|t| &t.sources)
     }
 
+    /// Returns the shards that get shadow tables.
+    pub(crate) fn targets(&self) -> Vec<ShardId> {
+        self.shards(|t| &t.targets)
+    }
+
     /// Returns every shard that holds, supplies or receives a moving table, or whose foreign keys change.
     pub(crate) fn affected_shards(&self) -> Vec<ShardId> {
         let mut all = self.shards(|t| &t.holders);
         all.extend(self.sources());
-        all.extend(self.shards(|t| &t.targets));
+        all.extend(self.targets());
         all.extend(self.staying.iter().map(|child| child.shard));
         all.sort_unstable();
         all.dedup();

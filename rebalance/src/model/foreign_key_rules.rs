@@ -1,11 +1,12 @@
 //! Validates the foreign keys among a job's tables, and records the cascades that catch-up must track.
 
 use crate::model::cascade::Cascade;
+use crate::model::cascade_chain;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
 use catalog::definition::{Action, ForeignKey};
 use catalog::reshard::TableMove;
-use catalog::{Catalog, CutoverSide, Placement, SameName, ShardId, TableName};
+use catalog::{Catalog, CutoverSide, Placement, ShardId, TableName};
 use std::mem::discriminant;
 
 /// A table that stays in place on a shard, but has other foreign keys after the cutover.
@@ -56,17 +57,29 @@ pub(crate) fn staying_children(
 }
 
 /// Records each cascading foreign key at its parent table. Fails with all cascades that catch-up could not
-/// track.
+/// track. Middle tables are moved before their children.
 pub(crate) fn register_cascades(
     catalog: &Catalog,
     tables: &mut [MovingTable],
 ) -> Result<(), String> {
-    let mut refusals = Vec::new();
+    for n in 0..tables.len() {
+        if cascade_chain::is_middle(tables, &tables[n]) {
+            let table = catalog.tables.get(&tables[n].name);
+            tables[n].middle = table.map(|table| cascade_chain::middle_table(&table.definition));
+        }
+    }
+    let mut refusals = Vec::from_iter(cascade_chain::sort_parents_first(tables).err());
     for n in 0..tables.len() {
         let keys = tables[n].foreign_keys.clone();
         for key in keys.iter().filter(|k| k.changes_rows()) {
             match cascade(catalog, tables, n, key) {
-                Ok((parent, cascade)) => tables[parent].cascades.push(cascade),
+                Ok((parent, cascade)) => {
+                    // The stream that finds a middle row gone may not be the source of its children.
+                    if tables[parent].middle.is_some() && tables[parent].can_relocate {
+                        tables[n].can_relocate = true;
+                    }
+                    tables[parent].cascades.push(cascade);
+                }
                 Err(why) => refusals.push(format!(
                     "the foreign key {} of {} has a referential action that changes rows, {why}: make it \
                      RESTRICT, or drop it first",
@@ -78,8 +91,26 @@ pub(crate) fn register_cascades(
     if refusals.is_empty() {
         Ok(())
     } else {
+        refusals.extend(external_remedy(catalog, tables));
         Err(refusals.join("; "))
     }
+}
+
+/// Tells how to change a foreign key, if the job moves tables from an external server into the cluster.
+fn external_remedy(catalog: &Catalog, tables: &[MovingTable]) -> Option<String> {
+    // Keys are restored only by a job that leaves the cluster.
+    if tables
+        .iter()
+        .any(|t| !t.foreign_key_changes.restored.is_empty())
+    {
+        return None;
+    }
+    let mut serving = tables.iter().filter_map(|t| catalog.tables.get(&t.name));
+    let server = serving.find_map(|t| catalog.external_server_of(&t.placement))?;
+    Some(format!(
+        "run ALTER TABLE directly on {}, and then shardctl table refresh DATABASE.TABLE",
+        server.name
+    ))
 }
 
 /// Returns the cascade of a key of the table at `child` with the position of its parent, or why it cannot be
@@ -97,17 +128,44 @@ fn cascade(
     let parent = tables
         .iter()
         .position(|t| t.name == key.table && !t.keeps_source);
-    let parent = parent.filter(|p| move_together(catalog, &tables[*p], &tables[child]));
+    // An external server has both tables, and the shards will not run the action.
+    let is_restored = tables[child].foreign_key_changes.restored.contains(key);
+    let parent =
+        parent.filter(|p| is_restored || move_together(catalog, &tables[*p], &tables[child]));
     let Some((parent, its)) = parent.zip(catalog.tables.get(&key.table)) else {
         return Err(format!("and {} does not move in the same way", key.table));
     };
-    if let Some(next) = chained_cascade(tables, &tables[child].name, key) {
-        return Err(format!("and the change cascades further through {next}"));
+    let below = &tables[child];
+    let is_followed = catalog.tables.get(&below.name).is_some_and(|own| {
+        cascade_chain::writes_followed_columns(tables, below, &own.definition, key)
+    });
+    if is_followed && key.on_delete == Action::SetNull {
+        return Err(
+            "and it sets columns to NULL that another cascading key references".to_string(),
+        );
+    }
+    let changes_keys = is_followed && key.on_update != Action::Restrict;
+    let goes_further = changes_keys || below.middle.is_some();
+    if goes_further && tables.iter().any(|table| table.conversion.is_some()) {
+        return Err("and the change cascades further, which a rebuild cannot follow".to_string());
+    }
+    let above = &tables[parent];
+    let is_read_together = below
+        .sources
+        .iter()
+        .all(|shard| above.sources.contains(shard));
+    if (goes_further || above.middle.is_some()) && !is_read_together {
+        return Err(format!(
+            "and {} does not move on the same shards",
+            key.table
+        ));
     }
     let cascade = Cascade {
         table: child,
         references: PrimaryKey::of_references(&its.definition, key)?,
-        sets_null: actions.contains(&Action::SetNull),
+        referenced_list: cascade_chain::referenced_list(&its.definition, key)?,
+        is_by_shadow: actions.contains(&Action::SetNull) || below.middle.is_some(),
+        changes_keys,
     };
     Ok((parent, cascade))
 }
@@ -117,20 +175,6 @@ fn cascade(
 fn move_together(catalog: &Catalog, a: &MovingTable, b: &MovingTable) -> bool {
     let now = |t: &MovingTable| Some(discriminant(&catalog.tables.get(&t.name)?.placement));
     now(a) == now(b) && discriminant(&a.to) == discriminant(&b.to)
-}
-
-/// Returns the name of a foreign key that propagates the action of `key` from table `name` to further rows.
-fn chained_cascade(tables: &[MovingTable], name: &TableName, key: &ForeignKey) -> Option<String> {
-    let changes = |next: &ForeignKey| {
-        let mut columns = next.referred.iter();
-        let is_referred = columns.any(|r| key.columns.iter().any(|c| c.is_name(r)));
-        let deletes = key.on_delete == Action::Cascade && next.on_delete != Action::Restrict;
-        let sets = key.on_update != Action::Restrict || key.on_delete == Action::SetNull;
-        deletes || sets && next.on_update != Action::Restrict && is_referred
-    };
-    let all = tables.iter().flat_map(|t| &t.foreign_keys);
-    let mut next = all.filter(|k| k.table == *name && k.changes_rows());
-    next.find(|k| changes(k)).map(|k| k.name.clone())
 }
 
 /// Checks that each child table is renamed on every shard where its parent is: a foreign key left behind

@@ -1,7 +1,7 @@
 //! Describes a table that a job moves, in the direction in which rows are currently copied.
 
 use crate::model::affected_shards::affected_shards;
-use crate::model::cascade::Cascade;
+use crate::model::cascade::{Cascade, MiddleTable};
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
 use crate::model::primary_key::PrimaryKey;
 use crate::model::row_conversion::RowConversion;
@@ -9,6 +9,7 @@ use crate::model::row_filter::RowFilter;
 use crate::model::table_names::Layout;
 use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
+use catalog::object_move::{ObjectDefinition, ObjectMove, ObjectMoves};
 use catalog::reshard::TableMove;
 use catalog::{Catalog, CutoverSide, JobId, Placement, SameName, ShardId, TableId, TableName};
 use sql::ident::quote_name;
@@ -59,9 +60,13 @@ pub(crate) struct MovingTable {
     pub foreign_key_changes: ForeignKeyChanges,
     /// The triggers, which only the serving table has.
     pub triggers: Vec<Trigger>,
+    /// Replaces `triggers` if the table moves from or to an external server.
+    pub carried_triggers: CarriedTriggers,
     /// The foreign keys through which changes to this table cascade to others.
     pub cascades: Vec<Cascade>,
-    /// True if a row can change shards while keeping its primary key.
+    /// Set if deletes cascade to this table, and from it to others.
+    pub middle: Option<MiddleTable>,
+    /// True if a row, or a middle row above it, can change shards while keeping its primary key.
     pub can_relocate: bool,
     /// The name of the serving table after it is renamed away.
     pub away: TableName,
@@ -69,6 +74,36 @@ pub(crate) struct MovingTable {
     pub shadow: TableName,
     /// Set in a row move, which copies only these rows.
     pub filter: Option<RowFilter>,
+}
+
+/// The triggers of a table that moves from or to an external server, in firing order.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CarriedTriggers {
+    /// Those of the serving table.
+    pub serving: Vec<ObjectDefinition>,
+    /// Those that the shadow table gets when it is renamed in.
+    pub target: Vec<ObjectDefinition>,
+}
+
+impl CarriedTriggers {
+    pub(crate) fn of(moves: &ObjectMoves, table: &TableName, serving: Layout) -> Self {
+        let own = moves
+            .objects
+            .iter()
+            .filter(|one| one.definition.subject_table() == Some(table));
+        let before = own.clone().map(|one| one.definition.clone()).collect();
+        let after = own.filter_map(ObjectMove::moved).collect();
+        match serving {
+            Layout::Old => Self {
+                serving: before,
+                target: after,
+            },
+            Layout::New => Self {
+                serving: after,
+                target: before,
+            },
+        }
+    }
 }
 
 /// Returns the affected shards that have the table under this placement.
@@ -200,7 +235,9 @@ pub(crate) fn moving_table(
         target_keys: foreign_key_changes.enforced(&definition.foreign_keys, target),
         foreign_key_changes,
         triggers: definition.triggers.clone(),
+        carried_triggers: CarriedTriggers::default(),
         cascades: Vec::new(),
+        middle: None,
         can_relocate: !(is_in_primary_key(&from, definition) && is_in_primary_key(&to, definition)),
         targets: if keeps_source {
             joins.to_vec()
@@ -261,6 +298,15 @@ impl MovingTable {
         self.has_loose_key
             || self.cross_engine.as_ref().is_some_and(|c| c.may_collide)
             || self.conversion.as_ref().is_some_and(|c| c.may_collide)
+    }
+
+    /// True if a copied row may replace another shadow row whose loss only a verification can make up for.
+    pub(crate) fn may_displace(&self) -> bool {
+        self.may_collide()
+            || self
+                .middle
+                .as_ref()
+                .is_some_and(|middle| middle.can_displace)
     }
 
     /// True if the steps of two streams must not overlap: a stale row could replace a newer one that has its

@@ -17,6 +17,8 @@ pub(crate) enum ChangedRows {
     Row(Box<str>),
     /// The rows whose shadow rows match the condition: the source may have changed the columns that it tests.
     ByShadow(Box<str>),
+    /// Rows of this table and its descendants that only a verification finds.
+    Unknown,
 }
 
 /// The columns of a primary key, in key order.
@@ -343,6 +345,11 @@ impl PrimaryKey {
     pub(crate) fn literals(&self, shown: &[String]) -> Vec<Literal> {
         let parts = self.0.iter().zip(shown);
         parts.map(|(p, s)| p.kind.literal_from_result(s)).collect()
+    }
+
+    /// Returns the number of columns.
+    pub(crate) fn width(&self) -> usize {
+        self.0.len()
     }
 
     /// Returns the column list for `ORDER BY`.

@@ -65,6 +65,10 @@ pub fn plan_rebuild(
     let names = request.columns.iter().map(|(old, new)| (old, new));
     let change = DefinitionChange::new(&table.definition, &after, names);
     check_columns(&change).map_err(RebuildRefusal)?;
+    if catalog.is_streaming() && change.computes_defaults() {
+        let why = "consumers of the change stream would compute other defaults";
+        return Err(RebuildRefusal(why.to_string()));
+    }
     check_dependents(catalog, &request, &change).map_err(RebuildRefusal)?;
     let (placement, moves_rows) = new_placement(table, &change).map_err(RebuildRefusal)?;
     check_session(&request, &change, moves_rows).map_err(|why| RebuildRefusal(why.into()))?;
@@ -91,6 +95,7 @@ pub fn plan_rebuild(
         moves_rows,
         is_reversible: change.is_reversible(),
         needs_index_check,
+        streamed: Vec::new(),
     };
     let mut placement = TableRecord::from(&altered).placement;
     if let (PlacementRecord::Sharded(sharding), true) = (&mut placement, moves_rows) {
@@ -111,6 +116,7 @@ pub fn plan_rebuild(
         joins: Vec::new(),
         leaves: Vec::new(),
         method: ReshardMethod::TableSwap,
+        objects: None,
         goal: if request.postpones_cutover {
             Goal::Ready
         } else {

@@ -3,18 +3,22 @@
 
 use crate::ReshardError;
 use crate::ddl::foreign_keys::{inbound_foreign_keys, violated_colocated_keys};
+use crate::ddl::restored_keys;
 use crate::ddl::table_definition::{shadow_definition, unsupported_feature};
 use crate::ddl::{check_constraints, cross_engine, routines, triggers};
 use crate::model::affected_shards::affected_shards;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::primary_key::PrimaryKey;
+use crate::model::table_names::Layout;
+use crate::preflight::external_server::{MissingGrants, read_obstacle};
 use crate::preflight::local_objects::find_local_objects;
 use crate::preflight::{direct_sessions, postgres};
 use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
-use catalog::reshard::{NewReshard, Reshard, ReshardPhase, TableMove};
+use crate::stored_objects::inventory;
+use catalog::reshard::{Goal, NewReshard, Reshard, ReshardPhase, TableMove};
 use catalog::{Capability, Catalog, CutoverSide, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
@@ -54,6 +58,8 @@ pub struct PreflightReport {
     pub obstacles: Vec<String>,
     /// Warnings about clients that bypass the proxies.
     pub direct_sessions: Vec<String>,
+    /// The privileges that an external server needs only at the cutover, with their GRANT statements.
+    pub cutover_grants: Option<String>,
     /// Free disk space by shard name, for servers that report it.
     pub free_bytes: BTreeMap<String, u64>,
     /// Binlog retention in seconds by shard name, for servers that purge their binlog.
@@ -97,9 +103,18 @@ pub async fn run_preflight(
         return Ok(out);
     }
     out.obstacles.extend(too_many_foreign_keys(&plan, asked));
+    out.obstacles
+        .extend(restored_keys::rollback_obstacle(later, &reshard));
     out.direct_sessions = direct_sessions::describe(&servers, &plan).await;
     for shard in plan.affected_shards() {
         check_server(&servers, shard, &asked.tables, &mut out).await?;
+    }
+    let missing = MissingGrants::read(&servers, &plan).await?;
+    let fills_external = plan.targets().into_iter().any(|id| servers.is_external(id));
+    if fills_external || asked.goal == Goal::CutOver {
+        out.obstacles.extend(missing.message("the job"));
+    } else {
+        out.cutover_grants = missing.message("the cutover");
     }
     match check_tables(&servers, &catalog, &plan, &reshard, &mut out).await {
         // An error caused by a missing privilege must not hide the report that names the privilege.
@@ -132,6 +147,14 @@ async fn check_without_plan(
     for moved in moves.iter().filter(|moved| moved.is_copied()) {
         if let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) {
             out.obstacles.extend(definition_obstacles(table));
+            // The user may already have removed the obstacle there, which the catalog does not know.
+            if let Placement::Single(server) = table.placement
+                && servers.is_external(server)
+            {
+                let mut conn = servers.connect(server).await?;
+                let drift = cross_engine::schema_drift(&mut conn, table).await?;
+                out.obstacles.extend(drift);
+            }
         }
     }
     for shard in catalog.shard_ids() {
@@ -169,6 +192,14 @@ pub(crate) async fn server_obstacles(
 ) -> Result<Vec<String>, ReshardError> {
     let mut found = inbound_foreign_keys(servers, plan).await?;
     found.extend(violated_colocated_keys(servers, plan).await?);
+    found.extend(restored_keys::find_orphans(servers, plan).await?);
+    if let Some(moves) = plan
+        .objects
+        .as_ref()
+        .filter(|_| plan.serving == Layout::Old)
+    {
+        found.extend(inventory::changes(servers, catalog, moves).await?);
+    }
     found.extend(cross_engine::find_obstacles(servers, catalog, plan).await?);
     let changes = catalog.jobs.values().filter(|job| !job.is_index_job());
     let older = changes.map(|job| job.id).find(|id| *id < servers.job);
@@ -194,6 +225,7 @@ async fn dependent_objects(
     if keeps_placements(moves) {
         return Ok(Vec::new());
     }
+    let moves = &routines::within_cluster(catalog, moves);
     let mut found = routines::find_obstacles(servers, catalog, moves).await?;
     for moved in moves {
         found.extend(unknown_views(servers, catalog, moved).await?);
@@ -310,8 +342,12 @@ async fn check_server(
         .extend(settings::check_variables(&mut conn).await?);
     let user = servers.login(shard)?.user;
     let names: Vec<_> = tables.iter().map(|t| &t.name).collect();
-    let lacking = privileges::missing_privileges(&mut conn, &user, &names).await?;
-    out.obstacles.extend(lacking);
+    if conn.is_external {
+        out.obstacles.extend(read_obstacle(&mut conn).await?);
+    } else {
+        let lacking = privileges::missing_privileges(&mut conn, &user, &names).await?;
+        out.obstacles.extend(lacking);
+    }
     match settings::check_binlog_filters(&mut conn, &names).await {
         // The report already names the missing privilege.
         Err(e) if e.is_refusal() => out.obstacles.push(e.to_string()),
@@ -387,10 +423,13 @@ fn check_definition(
     if table.is_view() || moved.rebuild.is_none() && placed.as_ref().is_ok_and(is_left_alone) {
         return out;
     }
-    out.extend(triggers::obstacles(name, &d.triggers));
-    out.extend(
-        triggers::used_by(catalog, name).filter(|_| moved.is_copied() && !moved.is_local_rebuild()),
-    );
+    if catalog.external_end_of(moved).is_none() {
+        out.extend(triggers::obstacles(name, &d.triggers));
+        out.extend(
+            triggers::used_by(catalog, name)
+                .filter(|_| moved.is_copied() && !moved.is_local_rebuild()),
+        );
+    }
     if let Some(after) = later.tables.get(name) {
         let checked = side_effects::check(later, name, &after.placement, &after.definition);
         out.extend(checked.err().map(|why| format!("{name}: {why}")));

@@ -20,9 +20,7 @@ const KILL_POLL: Duration = Duration::from_millis(20);
 /// Prepared statements per connection: enough for full batches of a few tables.
 const PREPARED_MAX: usize = 16;
 /// Session settings, besides those of [`restore_settings`]. Lock waits are short.
-const SETTINGS: [&str; 3] = [
-    // MySQL refuses some statements without a default database, even if all names are qualified.
-    "USE shardwright_sys",
+const SETTINGS: [&str; 2] = [
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
     "SET NAMES utf8mb4, foreign_key_checks = 0, innodb_lock_wait_timeout = 5, wait_timeout = 28800",
 ];
@@ -41,6 +39,8 @@ pub(crate) async fn restore_settings(conn: &mut ServerConn) -> Result<(), Reshar
     Ok(())
 }
 
+/// The lowest replica server id used for reading a binlog; far above the usual ids of replicas.
+const READER_ID_MIN: u32 = 1 << 30;
 /// No job has this id.
 const NO_JOB: JobId = JobId(0);
 /// Further settings without a job: such connections may hold row locks on one shard and wait on another.
@@ -132,6 +132,29 @@ impl Servers {
         self.catalog().external_servers.contains_key(&shard)
     }
 
+    /// Returns a number that tells this cluster from others that use the same external server. Unlike the
+    /// cluster's name, it is no secret.
+    pub(crate) fn cluster_tag(&self) -> u32 {
+        let mix = |tag: u32, byte: u8| tag.wrapping_mul(31).wrapping_add(byte.into());
+        self.catalog().cluster.bytes().fold(0, mix)
+    }
+
+    /// Returns the replica server id with which the job reads a binlog. A server disconnects any other reader
+    /// with that id.
+    pub(crate) fn reader_id(&self, source: ShardId) -> u32 {
+        let of_job = (self.job.0 as u32 % 1_000_000) * 1_000 + source.0 % 1_000;
+        READER_ID_MIN + self.cluster_tag() % READER_ID_MIN + of_job
+    }
+
+    fn lock_name(&self, conn: &ServerConn, role: Role) -> String {
+        let name = role.name(self.job);
+        if conn.is_external {
+            format!("{name}_{}", self.cluster_tag())
+        } else {
+            name
+        }
+    }
+
     /// Returns the host and port of each active replica that the catalog has for a shard.
     pub(crate) fn replicas(&self, shard: ShardId) -> Vec<(String, u16)> {
         let catalog = self.catalog();
@@ -168,6 +191,13 @@ impl Servers {
             conn.watch(handle.health);
         }
         conn.is_external = self.is_external(shard);
+        // MySQL refuses some statements without a default database, even if all names are qualified.
+        let database = if conn.is_external {
+            "information_schema"
+        } else {
+            "shardwright_sys"
+        };
+        conn.run(&format!("USE {database}")).await?;
         for set in SETTINGS {
             conn.run(set).await?;
         }
@@ -197,7 +227,7 @@ impl Servers {
             conn.run(NO_JOB_SETTINGS).await?;
             return Ok(conn);
         }
-        let lock = role.name(self.job);
+        let lock = self.lock_name(&conn, role);
         if !conn.get_internal_lock(&lock, 0).await? {
             self.kill_others(&mut conn, &[role]).await?;
             if !conn.get_internal_lock(&lock, 0).await? {
@@ -225,7 +255,7 @@ impl Servers {
     }
 
     async fn kill_others(&self, conn: &mut ServerConn, roles: &[Role]) -> Result<(), ReshardError> {
-        let locks = Vec::from_iter(roles.iter().map(|r| r.name(self.job)));
+        let locks = Vec::from_iter(roles.iter().map(|role| self.lock_name(conn, *role)));
         let mut retries = Backoff::fixed(KILL_POLL).within(KILL_TIMEOUT);
         loop {
             let threads = conn.internal_lock_holders(&locks).await?;

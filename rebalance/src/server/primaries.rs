@@ -43,6 +43,20 @@ impl Primaries {
         )))
     }
 
+    /// Returns the shards in the order of their ids.
+    pub(crate) fn shards(&self) -> impl Iterator<Item = ShardId> {
+        self.0.keys().copied()
+    }
+
+    /// Returns the server id of a shard's primary; empty for an unknown shard.
+    pub(crate) fn server_id(&self, shard: ShardId) -> &str {
+        let parts = self
+            .0
+            .get(&shard)
+            .and_then(|primary| primary.split_once('@'));
+        parts.map_or("", |(server_id, _)| server_id)
+    }
+
     /// True if `stored`, the text of earlier primaries, is not empty and agrees on every shard.
     pub(crate) fn agree_with(&self, stored: &str) -> bool {
         stored.split(',').all(|entry| {

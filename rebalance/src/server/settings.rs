@@ -57,6 +57,15 @@ pub(crate) async fn check_variables(conn: &mut ServerConn) -> Result<Vec<String>
     Ok(out)
 }
 
+/// Describes a MySQL server that logs no GTIDs.
+pub(crate) async fn check_gtid_mode(conn: &mut ServerConn) -> Result<Option<String>, ReshardError> {
+    let mode = value(conn, "gtid_mode").await?.filter(|mode| mode != "ON");
+    let shard = &conn.shard;
+    Ok(mode.map(|mode| {
+        format!("gtid_mode is {mode} on {shard}: a job could not resume after a failover, so set it to ON")
+    }))
+}
+
 /// Describes a binlog filter that would hide changes of these tables, or keep their shadow tables from
 /// replicas.
 pub(crate) async fn check_binlog_filters(

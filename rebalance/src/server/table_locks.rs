@@ -39,7 +39,8 @@ pub(crate) async fn try_lock(
     lock: &str,
 ) -> Result<(), ReshardError> {
     let no_wait = no_wait(conn);
-    if !no_wait.is_empty() {
+    // No proxy has drained the transactions of an external server, so they get the whole lock timeout.
+    if !no_wait.is_empty() || conn.is_external {
         conn.run(&format!("{lock}{no_wait}")).await?;
         return Ok(());
     }

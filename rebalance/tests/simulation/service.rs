@@ -59,6 +59,7 @@ impl Service {
             goal: Goal::CutOver,
             limits,
             method: Default::default(),
+            objects: None,
         });
         let catalog = catalog.apply(&start).unwrap();
         Self {

@@ -7,7 +7,7 @@ use crate::lexer::{Op, TokenKind};
 mod options;
 mod privileges;
 pub use options::{AccountOption, Secret};
-pub use privileges::{GrantTarget, PrivilegeChange};
+pub use privileges::{GrantTarget, NamedPrivilege, PrivilegeChange};
 
 /// A user or role as written in a statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -269,6 +269,7 @@ fn set_password(cursor: &mut Cursor<'_>) -> ParseResult<AccountStatement> {
     };
     let list = UserList {
         users: vec![(user, Some(secret))],
+        options: Vec::from_iter(options::rotation(cursor)),
         ..UserList::default()
     };
     Ok(AccountStatement::Alter {

@@ -79,6 +79,8 @@ pub enum Statement {
     Handler,
     /// FLUSH of state that the shards keep current by themselves: tables, privileges, counters.
     Flush,
+    /// FLUSH TABLES WITH READ LOCK.
+    ReadLock,
     /// Administration of a single server: FLUSH, RESET, PURGE, CHANGE MASTER, INSTALL, SHUTDOWN, ...
     ServerAdmin(&'static str),
     /// Anything else.
@@ -161,6 +163,9 @@ pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
         None => {}
     }
     let mut at = c;
+    if is_read_lock(c) {
+        return Statement::ReadLock;
+    }
     if is_harmless_flush(c) {
         return Statement::Flush;
     }
@@ -172,6 +177,15 @@ pub fn classify(text: &[u8], lexed: &Lexed, mode: LexMode) -> Statement {
 pub fn has_no_condition(text: &[u8], tokens: &[Token]) -> bool {
     let start = Cursor::new(text, tokens, LexMode::default());
     !top_level(tokens).any(|at| start.at(at).is_any(&["WHERE", "LIMIT"]))
+}
+
+fn is_read_lock(mut cursor: Cursor<'_>) -> bool {
+    let is_flush = cursor.eat("FLUSH");
+    cursor.eat_one(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
+    is_flush
+        && cursor.eat_any(&["TABLES", "TABLE"])
+        && cursor.eat_all(&["WITH", "READ", "LOCK"])
+        && cursor.at_end()
 }
 
 /// True for a FLUSH that takes no locks, and that the cluster can skip.
@@ -369,8 +383,9 @@ mod tests {
         ] {
             assert_eq!(k(harmless), Statement::Flush);
         }
+        assert_eq!(k("flush tables with read lock"), Statement::ReadLock);
         for other in [
-            "flush tables with read lock",
+            "flush tables t with read lock",
             "flush tables t for export",
             "flush logs",
             "flush",

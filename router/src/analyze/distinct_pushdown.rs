@@ -8,7 +8,7 @@ use crate::analyze::block::{
 };
 use crate::analyze::calls::Call;
 use crate::analyze::comparison::is_quiet;
-use crate::analyze::instance::{TableInstanceId, primary_key};
+use crate::analyze::instance::TableInstanceId;
 use catalog::definition::{Column, TableDefinition, UniqueKey};
 use sql::{Op, TokenKind, TokenRange};
 use sqlparser::ast::{Expr, SetOperator};
@@ -73,7 +73,7 @@ impl<'a> Analysis<'a> {
                 .all(|c| columns.iter().any(|own| own.0 == *c))
         };
         let mut keys = definition.unique_keys.iter();
-        let primary = primary_key(definition)?;
+        let primary = definition.whole_primary_key()?;
         let is_number = |c: &String| {
             definition
                 .column(c)

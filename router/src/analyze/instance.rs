@@ -3,7 +3,6 @@
 use crate::analyze::block::{BlockId, QueryId};
 use crate::analyze::information_schema::ObjectTable;
 use catalog::SameName;
-use catalog::definition::{TableDefinition, UniqueKey};
 use catalog::{KeyColumn, KeyType, Placement, Sharding, Table};
 use sql::TokenRange;
 use sql::budget;
@@ -77,12 +76,6 @@ pub enum HasColumn {
 fn is_pseudo(column: &str) -> bool {
     let names = ["_rowid", "row_start", "row_end"];
     names.iter().any(|n| column.is_name(n))
-}
-
-/// A table's primary key, unless it has a column prefix.
-pub(crate) fn primary_key(table: &TableDefinition) -> Option<&UniqueKey> {
-    let mut keys = table.unique_keys.iter();
-    keys.find(|k| k.name == "PRIMARY" && k.partial.is_empty())
 }
 
 impl TableInstance {

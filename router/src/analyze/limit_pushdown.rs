@@ -4,7 +4,7 @@
 use crate::analyze::Analysis;
 use crate::analyze::block::{AnalyzedExpr, Binding, Block, FromItem, JoinKind, OrderItem};
 use crate::analyze::condition::source;
-use crate::analyze::instance::{TableInstanceId, primary_key};
+use crate::analyze::instance::TableInstanceId;
 use crate::parse::value_source::ValueSource;
 use catalog::definition::{Column, TableDefinition};
 
@@ -42,7 +42,9 @@ impl LimitPushdown {
 /// the direction of the last sort column, as in a scan of an index on that column.
 pub(crate) fn tie_breakers(table: &TableDefinition) -> &[String] {
     // The names are added to statements in the client's character set.
-    let primary = primary_key(table).filter(|k| k.columns.iter().all(|c| c.is_ascii()));
+    let primary = table
+        .whole_primary_key()
+        .filter(|k| k.columns.iter().all(|c| c.is_ascii()));
     primary.map_or(&[], |k| &k.columns)
 }
 
@@ -96,7 +98,7 @@ impl<'a> Analysis<'a> {
         let order: Vec<(String, bool)> = order.collect::<Option<_>>()?;
         let is_sorted_by = |column: &String| order.iter().any(|(c, _)| c == column);
         let table = self.instances[instance].table();
-        let primary = table.and_then(|t| primary_key(&t.definition));
+        let primary = table.and_then(|t| t.definition.whole_primary_key());
         let mut sorting = order
             .iter()
             .filter_map(|(c, _)| table?.definition.column(c));

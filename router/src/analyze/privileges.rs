@@ -60,6 +60,7 @@ impl RequiredPrivileges {
         r.statement(statement);
         r.files_and_calls(statement);
         r.locking_reads(statement);
+        r.out.accepts_columns = shards_check_columns(statement);
         let is_set = matches!(
             statement,
             Statement::Set(Set::Session(_)) | Statement::Empty
@@ -68,6 +69,22 @@ impl RequiredPrivileges {
             || matches!(statement, Statement::Account(a) if changes_password(a));
         r.out
     }
+}
+
+/// True for the statements that shards run with the user's account, or check before they run with a role.
+fn shards_check_columns(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Query
+            | Statement::Insert(_)
+            | Statement::Update
+            | Statement::Delete
+            | Statement::Do
+            | Statement::Call
+            | Statement::Explain(_)
+            | Statement::Set(Set::Session(_))
+            | Statement::Show(Show::Table { .. })
+    )
 }
 
 fn changes_password(statement: &AccountStatement) -> bool {
@@ -139,7 +156,7 @@ impl<'a> PrivilegeCollector<'a> {
             Statement::Ddl(ddl) => self.ddl(ddl),
             Statement::Rule(rule) => self.rule(rule),
             Statement::Resolve(_) => self.global(Privilege::Super, "RESOLVE TRANSACTION"),
-            Statement::Flush => self.global(Privilege::Reload, "FLUSH"),
+            Statement::Flush | Statement::ReadLock => self.global(Privilege::Reload, "FLUSH"),
             Statement::Other => self.server("this kind of statement"),
             // Prepared text is checked separately; the other statements reveal no data.
             Statement::SqlPrepare(_)
@@ -238,6 +255,7 @@ impl<'a> PrivilegeCollector<'a> {
     }
 
     fn show(&mut self, show: &Show) {
+        use sql::show::EmptyListing::{BinlogStatus, Binlogs};
         use sql::show::LocalShow::*;
         match show {
             Show::Table { table } => self.describe(table),
@@ -248,6 +266,12 @@ impl<'a> PrivilegeCollector<'a> {
             }
             Show::Local(Shards | Instances | DdlJobs | ReshardJobs | GlobalTransactions) => {
                 self.global(Privilege::Process, "viewing cluster state");
+            }
+            Show::Local(Empty(BinlogStatus | Binlogs)) if self.ctx.catalog.stream.is_some() => {
+                self.global(
+                    Privilege::ReplicationClient,
+                    "viewing the binary log's state",
+                );
             }
             Show::Local(FromShard { .. }) => self.server("viewing the state of a shard's server"),
             // `SHOW EVENTS FROM database` and similar.

@@ -20,8 +20,8 @@ use sql::{LexMode, Op, Token};
 /// A definition, a body or one statement. Each fact is computed when it is asked for.
 #[derive(Debug, Clone, Copy)]
 pub struct Program<'a> {
-    pub(super) text: &'a [u8],
-    pub(super) tokens: &'a [Token],
+    pub(crate) text: &'a [u8],
+    pub(crate) tokens: &'a [Token],
 }
 
 impl<'a> Program<'a> {

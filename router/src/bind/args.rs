@@ -183,7 +183,7 @@ impl Args<'_> {
         }
     }
 
-    /// Converts a character string. Non-ASCII strings use the collation weights obtained from a server.
+    /// Converts a character string. Beyond printable ASCII, it may need collation weights from a server.
     fn text(
         &self,
         text: &[u8],
@@ -194,7 +194,7 @@ impl Args<'_> {
         match kind {
             KeyType::Text {
                 rule, collation, ..
-            } if rule.fold_ascii && encoding == KeyEncoding::Utf8 && !text.is_ascii() => {
+            } if rule.needs_weights(text) && (encoding == KeyEncoding::Utf8 || text.is_ascii()) => {
                 let known = self
                     .text_keys
                     .find(collation, text)

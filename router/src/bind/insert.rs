@@ -136,6 +136,11 @@ impl InsertPlan {
         }
     }
 
+    /// True if a row's sharding key contains a generated id.
+    pub(super) fn generates_key(&self, row: usize, args: &Args<'_>) -> bool {
+        self.key_is_id() && matches!(self.row_id(row, args, false), Ok(RowId::Generated))
+    }
+
     fn odd_id(&self) -> Refusal {
         let auto = self.table.auto_increment.as_ref();
         InsertError::UnsupportedIdValue {

@@ -3,7 +3,6 @@
 
 use crate::bind::args::Args;
 use crate::bind::context::RouteContext;
-use crate::bind::insert::RowId;
 use crate::plan::{Access, InsertPlan, KeyedTable, Plan, QueryPlan, Target};
 use catalog::{GroupId, KeyValue, PartitionId, SameName, Sharding};
 use smallvec::SmallVec;
@@ -74,14 +73,11 @@ impl KeyedTable {
 
 impl InsertPlan {
     fn partitions(&self, args: &Args<'_>, out: &mut UsedPartitions) {
-        let zero_is_value = false;
-        let ids = self.row_ids(args, zero_is_value);
-        let (Some(sharding), Ok(ids)) = (self.table.sharding(), ids) else {
+        let Some(sharding) = self.table.sharding() else {
             return;
         };
         for row in 0..self.row_count().min(PARTITIONS_MAX) {
-            // The id was generated at execution.
-            if matches!(ids.rows.get(row), Some(RowId::Generated)) && self.key_is_id() {
+            if self.generates_key(row, args) {
                 continue;
             }
             if let Ok(key) = self.row_key(row, None, args) {

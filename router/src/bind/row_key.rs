@@ -192,9 +192,7 @@ impl KeyPart {
             (KeyValue::Time(time), Some(KeyType::DateTime { fsp })) => time.text(*fsp).into_bytes(),
             (KeyValue::Time(time), _) => time.text(0).bytes().take_while(|b| *b != b' ').collect(),
             (KeyValue::Bytes(mut bytes), _) => {
-                while self.column.base_type() == "char" && bytes.ends_with(b" ") {
-                    bytes.pop();
-                }
+                self.truncate(&mut bytes);
                 bytes
             }
         };

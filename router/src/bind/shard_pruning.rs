@@ -144,6 +144,17 @@ impl KeyedTable {
 /// Keys of a `_bin` column are UTF-8 here, but a server sorts by the bytes of the column's character set.
 fn sorts_as_on_servers(value: &KeyValue, kind: &KeyType) -> bool {
     match (value, kind) {
+        // Control characters sort below the padding of a shorter string. From the first weight above
+        // ASCII on, a key differs from every bound.
+        (KeyValue::Bytes(text), KeyType::Text { rule, .. })
+            if rule.pad_space
+                && text
+                    .iter()
+                    .take_while(|b| **b != u8::MAX)
+                    .any(|b| *b < b' ') =>
+        {
+            false
+        }
         (
             KeyValue::Bytes(text),
             KeyType::Text {

@@ -23,6 +23,8 @@ pub struct AccountSession<'a> {
     pub mariadb: bool,
     /// The time in Unix milliseconds.
     pub now_ms: u64,
+    /// True if a grant may name a table or column that the catalog does not have yet.
+    pub allows_missing_objects: bool,
     /// Returns the verifiers of a password in the statement.
     pub verifiers: &'a dyn Fn(&Secret) -> Verifiers,
 }
@@ -304,10 +306,15 @@ impl AccountPlanner<'_> {
     ) -> Result<(), ClientError> {
         let now_ms = self.session.now_ms;
         if let Some(secret) = secret {
-            self.apply(
-                account,
-                AccountAction::SetPassword((self.session.verifiers)(secret), now_ms),
-            )?;
+            let action = if list.options.contains(&AccountOption::RetainPassword) {
+                AccountAction::RotatePassword
+            } else {
+                AccountAction::SetPassword
+            };
+            self.apply(account, action((self.session.verifiers)(secret), now_ms))?;
+        }
+        if list.options.contains(&AccountOption::DiscardOldPassword) {
+            self.apply(account, AccountAction::DiscardOldPassword)?;
         }
         for option in list.options.iter().filter_map(login_option) {
             self.apply(account, AccountAction::SetOption(option, now_ms))?;
@@ -418,13 +425,14 @@ impl AccountPlanner<'_> {
         use {AccountAction::*, AccountRefusal::*};
         let account = change.account.to_string();
         match (refusal, &change.action) {
-            (NoGrant | Missing, Revoke(GrantLevel::Table(table), _)) => {
-                PrivilegeError::NoSuchTableGrant {
-                    account,
-                    table: table.to_string(),
-                }
-                .into()
+            (
+                NoGrant | Missing,
+                Revoke(GrantLevel::Table(table) | GrantLevel::Column(table, _), _),
+            ) => PrivilegeError::NoSuchTableGrant {
+                account,
+                table: table.to_string(),
             }
+            .into(),
             (NoGrant | Missing, Revoke(GrantLevel::Routine(id), _)) => {
                 PrivilegeError::NoSuchRoutineGrant {
                     account,
@@ -454,6 +462,8 @@ fn login_option(option: &AccountOption) -> Option<LoginOption> {
         AccountOption::FailedLoginsMax(count) => LoginOption::FailedLoginsMax(count),
         AccountOption::LockTime(days) => LoginOption::LockTime(days),
         AccountOption::ConnectionsMax(count) => LoginOption::ConnectionsMax(count),
-        AccountOption::GrantOption => return None,
+        AccountOption::GrantOption
+        | AccountOption::RetainPassword
+        | AccountOption::DiscardOldPassword => return None,
     })
 }

@@ -2,6 +2,7 @@
 //! statements that maintain and check them (docs/decisions/global-indexes.md).
 
 mod owner_hint;
+mod prefix_search;
 mod statements;
 mod value;
 
@@ -10,8 +11,7 @@ pub use statements::{IndexEntry, KeyReadLock, ordinals};
 pub use value::{KeyPart, KeyTuple, RowValues, StoredValue};
 
 use crate::Refusal;
-use crate::analyze::instance::primary_key;
-use catalog::definition::UniqueKey;
+use catalog::definition::{IndexedColumn, UniqueKey};
 use catalog::global_index::{IndexState, Uniqueness, ValueClass};
 use catalog::{Catalog, SameName, ShardId, Table};
 use errors::WriteError;
@@ -130,15 +130,15 @@ impl GlobalKeys {
             has_untracked_key: false,
         };
         let key = table.sharding().into_iter().flat_map(|s| &s.key);
-        all.track(key.map(|k| &*k.name))?;
+        all.track(key.map(|k| IndexedColumn::whole(&k.name)))?;
         Some(all)
     }
 
     /// Tracks what locates a row of any table, its sharding key and primary key, and enforces nothing.
     pub(crate) fn locator(table: &Arc<Table>) -> Option<Self> {
         let mut all = Self::without_keys(table)?;
-        let primary = primary_key(&table.definition)?;
-        let columns = all.track(primary.columns.iter().map(String::as_str))?;
+        let primary = table.definition.whole_primary_key()?;
+        let columns = all.track_plain(primary)?;
         all.keys.push(TrackedKey {
             name: primary.name.clone(),
             columns,
@@ -158,12 +158,19 @@ impl GlobalKeys {
                 None => KeyEnforcement::Scan,
             },
         };
-        let names = Some(&key.columns).filter(|_| key.partial.is_empty());
-        let columns = names.and_then(|names| self.track(names.iter().map(String::as_str)));
         let columns = match enforcement {
+            KeyEnforcement::None => self.track_plain(key),
             // Unique ids imply a unique key.
-            KeyEnforcement::Sequence => columns.or_else(|| self.track(table.sequence_key())),
-            _ => columns,
+            KeyEnforcement::Sequence => self
+                .track_plain(key)
+                .or_else(|| self.track(table.sequence_key().map(IndexedColumn::whole))),
+            _ if key.has_expression() => None,
+            _ if key.partial.is_empty() => self.track(key.parts()),
+            _ => table
+                .definition
+                .whole_primary_key()
+                .and_then(|primary| self.track_plain(primary))
+                .and_then(|_| self.track(key.parts())),
         };
         let Some(columns) = columns else {
             self.has_untracked_key = true;
@@ -187,12 +194,23 @@ impl GlobalKeys {
         Ok(())
     }
 
+    /// Tracks a key that has only whole columns, none of them generated.
+    fn track_plain(&mut self, key: &UniqueKey) -> Option<Vec<usize>> {
+        let is_plain =
+            key.partial.is_empty() && self.table.definition.generation_inputs(key).is_empty();
+        is_plain.then(|| self.track(key.parts()))?
+    }
+
     /// Adds the columns that are new, and returns the positions of all; `None` if one cannot be tracked.
-    fn track<'n>(&mut self, names: impl IntoIterator<Item = &'n str>) -> Option<Vec<usize>> {
-        let part = |name| KeyPart::of(self.table.definition.column(name)?);
-        let parts: Vec<KeyPart> = names.into_iter().map(part).collect::<Option<_>>()?;
+    fn track<'n>(
+        &mut self,
+        columns: impl IntoIterator<Item = IndexedColumn<'n>>,
+    ) -> Option<Vec<usize>> {
+        let part = |column| KeyPart::of(&self.table.definition, column);
+        let parts: Vec<KeyPart> = columns.into_iter().map(part).collect::<Option<_>>()?;
         let position = |part: KeyPart| {
-            self.position(&part.column.name).unwrap_or_else(|| {
+            let known = self.columns.iter().position(|known| *known == part);
+            known.unwrap_or_else(|| {
                 self.columns.push(part);
                 self.columns.len() - 1
             })
@@ -200,10 +218,30 @@ impl GlobalKeys {
         Some(parts.into_iter().map(position).collect())
     }
 
-    /// The position of a column in [`Self::columns`].
+    /// The position of a whole column in [`Self::columns`].
     pub fn position(&self, column: &str) -> Option<usize> {
         let mut columns = self.columns.iter();
-        columns.position(|part| part.column.name.is_name(column))
+        columns.position(|part| part.prefix.is_none() && part.column.name.is_name(column))
+    }
+
+    /// The names of the columns of `key`.
+    pub fn column_names(&self, key: &TrackedKey) -> Vec<String> {
+        let name = |at: &usize| self.columns[*at].column.name.clone();
+        key.columns.iter().map(name).collect()
+    }
+
+    /// True if `key` has only a prefix of some column.
+    pub fn has_prefix(&self, key: &TrackedKey) -> bool {
+        key.columns
+            .iter()
+            .any(|at| self.columns[*at].prefix.is_some())
+    }
+
+    /// The key in whose order the index of `key` is built: a server cannot sort by a prefix.
+    pub fn scan_key<'k>(&'k self, key: &'k TrackedKey) -> &'k TrackedKey {
+        self.primary()
+            .filter(|_| self.has_prefix(key))
+            .unwrap_or(key)
     }
 
     /// The position of the AUTO_INCREMENT column in [`Self::columns`].

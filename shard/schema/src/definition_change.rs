@@ -4,7 +4,7 @@
 use crate::collation_weights::charset_of;
 use catalog::SameName;
 use catalog::column_type::TypeParts;
-use catalog::definition::{Column, Generated, TableDefinition, UniqueKey};
+use catalog::definition::{Column, Generated, IndexedColumn, TableDefinition, UniqueKey};
 use sql::ddl::AlterAction;
 use sql::ident::quote_name;
 
@@ -187,13 +187,30 @@ impl<'d> DefinitionChange<'d> {
 
     /// Returns true if rows that differ in the `old` key also differ in the `new` one.
     pub fn implies(&self, old: &UniqueKey, new: &UniqueKey) -> bool {
-        let is_retained = |name: &String| {
-            self.pair(name)
-                .is_some_and(|(a, b)| is_equivalent(a, b) && new.has(&b.name))
+        let is_retained = |part: IndexedColumn<'_>| {
+            self.equivalent(part.name).is_some_and(|name| {
+                new.parts()
+                    .any(|other| other == IndexedColumn { name, ..part })
+            })
         };
         let is_unchanged = || self.copied.iter().all(|(a, b)| is_equivalent(a, b));
-        (old.partial.is_empty() || old.partial == new.partial && is_unchanged())
-            && old.columns.iter().all(is_retained)
+        (!old.has_expression() || old.partial == new.partial && is_unchanged())
+            && old.parts().all(is_retained)
+    }
+
+    /// Returns the name of the new column that has the same values as the old column `name`.
+    fn equivalent(&self, name: &str) -> Option<&'d str> {
+        if let Some((old, new)) = self.pair(name) {
+            return is_equivalent(old, new).then_some(new.name.as_str());
+        }
+        let is_unchanged = |old: &Column| match old.generated {
+            Some(_) => self.to.column(&old.name) == Some(old),
+            None => self.pair(&old.name).is_some_and(|(_, new)| new == old),
+        };
+        let mut inputs = self.from.with_base_columns(&[name.to_string()]).into_iter();
+        inputs
+            .all(is_unchanged)
+            .then_some(self.to.column(name)?.name.as_str())
     }
 
     /// Returns true if no value changes its text form, so that old and new rows can be compared directly.

@@ -9,8 +9,8 @@ use crate::collation_weights::charset_of;
 use crate::{key, read};
 use catalog::definition::{Column, UniqueKey};
 use catalog::global_index::{
-    CONTENTION_COLUMN, GlobalIndex, INDEX_TABLE_PREFIX, IndexState, OWNER_BYTES_MAX, OWNER_COLUMN,
-    Uniqueness, entry_column,
+    CONTENTION_COLUMN, GlobalIndex, INDEX_TABLE_PREFIX, OWNER_BYTES_MAX, OWNER_COLUMN, Uniqueness,
+    entry_column,
 };
 use catalog::{
     Catalog, Function, GroupId, JobId, KeyType, Placement, Sharding, Table, TableDefinition,
@@ -111,21 +111,18 @@ fn new_index(
     let definition = index_definition(&table.definition, key);
     // A table that an earlier attempt has left under this name has the same definition.
     let mut hash = DefaultHasher::new();
-    (&table.name, &key.columns, &definition).hash(&mut hash);
+    let columns = key.part_names();
+    (&table.name, &columns, &definition).hash(&mut hash);
     let name = TableName::new(
         &table.name.database,
         format!("{prefix}{:08x}", hash.finish() as u32),
     );
     Ok(NewIndex {
-        index: GlobalIndex {
-            columns: key.columns.clone(),
-            table: name.table.clone(),
-            state: IndexState::Building,
-        },
-        create_sql: create_sql(&name, &definition, key.columns.len()),
+        index: GlobalIndex::building(&table.definition, key, name.table.clone()),
+        create_sql: create_sql(&name, &definition, columns.len()),
         table: Table {
             id: TableId(0),
-            placement: placement(catalog, &name, &definition, key.columns.len())?,
+            placement: placement(catalog, &name, &definition, columns.len())?,
             name,
             definition: definition.into(),
             auto_increment: None,
@@ -140,8 +137,8 @@ fn index_definition(base: &TableDefinition, key: &UniqueKey) -> TableDefinition 
         data_type: data_type.to_string(),
         ..Column::default()
     };
-    let sources = key.columns.iter().filter_map(|name| base.column(name));
-    let entry = |(at, source): (usize, &Column)| Column {
+    let sources = key.parts().filter_map(|part| part.as_entry(base));
+    let entry = |(at, source): (usize, Column)| Column {
         collation: source.collation.clone(),
         ..column(&entry_column(at), &source.data_type)
     };

@@ -44,6 +44,7 @@ pub async fn drop_from(conn: &mut ServerConn, table: &TableName) -> Result<(), S
     );
     for name in conn.rows_of(&sql).await?.concat() {
         let name = quote_qualified(&table.database, &name);
+        conn.reload_triggers(table).await?;
         conn.run(&format!("DROP TRIGGER IF EXISTS {name}")).await?;
     }
     Ok(())

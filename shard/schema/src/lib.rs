@@ -14,6 +14,7 @@ pub mod exact_definition;
 pub mod foreign_key;
 pub mod foreign_key_ddl;
 pub mod foreign_key_text;
+pub mod generated_columns;
 pub mod global_index;
 pub mod hypothetical;
 pub mod indexes;

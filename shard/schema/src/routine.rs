@@ -12,6 +12,7 @@ use errors::AvailabilityError;
 use errors::number::ER_SP_DOES_NOT_EXIST;
 use futures_util::future::join_all;
 use router::analyze::program::{Program, calls_of};
+use router::analyze::table_references::referenced_tables;
 use shard::account::{Definer, ManagementConn, lock_name};
 use shard::{ConnClass, Login, ServerConn, ShardDirectory, ShardError, ShardHandle};
 use sql::cursor::Cursor;
@@ -196,6 +197,44 @@ impl<'a> RoutineSync<'a> {
         Ok(found)
     }
 
+    /// Adds the functions of a database on `shard` that use no table, unless all shards have them. A
+    /// statement may call them wherever its rows are.
+    pub async fn add_table_free_functions(
+        &mut self,
+        shard: ShardId,
+        database: &str,
+    ) -> Result<(), ShardError> {
+        let list = format!(
+            "SELECT ROUTINE_NAME FROM information_schema.ROUTINES WHERE ROUTINE_TYPE = 'FUNCTION' \
+             AND ROUTINE_SCHEMA = {}",
+            quote_string(database)
+        );
+        let own = self.conn(shard).await?.rows_of(&list).await?.concat();
+        if own.is_empty() {
+            return Ok(());
+        }
+        let mut missing = BTreeSet::new();
+        for other in self.catalog.shards_with(Capability::StoredObjects) {
+            let theirs = self.conn(other).await?.rows_of(&list).await?.concat();
+            missing.extend(own.iter().filter(|name| !theirs.contains(name)));
+        }
+        let flavor = self.flavor(shard).await?;
+        for name in missing {
+            let id = RoutineId::new(RoutineKind::Function, database, name);
+            let Some(definition) = show_create(self.conn(shard).await?, &id).await? else {
+                continue;
+            };
+            let text = definition.create.as_bytes();
+            let lexed = Lexed::new(text, LexMode::from_sql_mode(&definition.sql_mode), flavor)
+                .unwrap_or_default();
+            let names = referenced_tables(self.catalog, Some(database), text, &lexed.tokens);
+            if names.tables.is_empty() && names.unknown.is_none() {
+                self.add_routines(shard, vec![id]).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// The flavor of a shard's server.
     pub async fn flavor(&mut self, shard: ShardId) -> Result<Flavor, ShardError> {
         let flavor = Flavor::from_version(&self.conn(shard).await?.version);
@@ -375,18 +414,27 @@ fn definer_clause(
 }
 
 /// Returns true if a server's account may read and change the rows of all databases.
-async fn is_superuser(conn: &mut ServerConn, user: &str, host: &str) -> Result<bool, ShardError> {
-    let sql = format!(
+pub async fn is_superuser(
+    conn: &mut ServerConn,
+    user: &str,
+    host: &str,
+) -> Result<bool, ShardError> {
+    let mut sql = format!(
         "SELECT COUNT(*) FROM mysql.user WHERE User = {} AND Host = {} AND Select_priv = 'Y' \
          AND Insert_priv = 'Y' AND Update_priv = 'Y' AND Delete_priv = 'Y' AND Execute_priv = 'Y'",
         quote_string(user),
         quote_string(host)
     );
+    if !conn.version.contains("MariaDB") {
+        // A partial revoke excludes a database from the global privileges.
+        sql += " AND JSON_CONTAINS(JSON_ARRAY('mysql', 'sys'), \
+                IFNULL(JSON_EXTRACT(User_attributes, '$.Restrictions[*].Database'), '[]'))";
+    }
     Ok(conn.run(&sql).await?.number() == Some(1))
 }
 
 /// Creates the definer accounts that a shard lacks.
-async fn create_definers(
+pub async fn create_definers(
     manager: &Login,
     catalog: &Catalog,
     shard: ShardId,

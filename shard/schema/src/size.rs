@@ -2,7 +2,7 @@
 
 mod cache;
 
-use catalog::{Catalog, Shard, ShardId, TableName};
+use catalog::{Capability, Catalog, Shard, ShardId, TableName};
 use futures_util::StreamExt;
 use futures_util::stream;
 use shard::{ConnClass, EngineCommand, HealthStatus, ServerConn, ShardError, ShardMap};
@@ -98,18 +98,24 @@ pub async fn current_table_size(
     conn: &mut ServerConn,
     name: &TableName,
 ) -> Result<Option<TableSize>, ShardError> {
-    if !conn.version.contains("MariaDB") {
-        conn.set_session("information_schema_stats_expiry = 0")
-            .await?;
-    }
+    bypass_cached_statistics(conn).await?;
     table_size(conn, name).await
 }
 
-/// Reads the sizes of all tables of a database on one server.
+async fn bypass_cached_statistics(conn: &mut ServerConn) -> Result<(), ShardError> {
+    if conn.has(Capability::SystemTables) && !conn.version.contains("MariaDB") {
+        conn.set_session("information_schema_stats_expiry = 0")
+            .await?;
+    }
+    Ok(())
+}
+
+/// Reads the current sizes of all tables of a database on one server.
 pub async fn database_sizes(
     conn: &mut ServerConn,
     database: &str,
 ) -> Result<Vec<(TableName, TableSize)>, ShardError> {
+    bypass_cached_statistics(conn).await?;
     sizes(
         conn,
         &format!("TABLE_SCHEMA = {}", quote_string(database)),

@@ -89,13 +89,6 @@ pub fn has_other_collation(before: &Column, after: &Column) -> bool {
 /// Lists the reasons, known from the definition alone, why a table cannot move between MySQL and MariaDB.
 pub fn obstacles(name: &TableName, table: &TableDefinition, chosen: &CollationMap) -> Vec<String> {
     let mut out = Vec::new();
-    for t in &table.triggers {
-        out.push(format!(
-            "{name} has the trigger {}, whose body may behave differently on MySQL and MariaDB: drop it, \
-             and re-create it after the move",
-            t.name
-        ));
-    }
     let primary = table.unique_keys.iter().find(|k| k.name == "PRIMARY");
     for c in &table.columns {
         let column = &c.name;

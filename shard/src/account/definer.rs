@@ -3,7 +3,7 @@
 //! Each cluster user who has defined such an object gets a locked account with that user's privileges. It has
 //! the user's name, so that SHOW CREATE and information_schema show the expected definer.
 
-use super::privileges::target;
+use super::privileges::{privilege_list, target};
 use super::{AccountId, ManagementConn, lock_name, server_grants};
 use crate::error::ShardError;
 use catalog::routine::{RoutineId, RoutineKind};
@@ -137,12 +137,19 @@ impl ManagementConn {
             privileges,
         } in self.held_grants(definer).await?
         {
-            let same = wanted.iter().find(|(level, _)| target(level) == on);
+            let kept = match &level {
+                GrantLevel::Database(_) => {
+                    let same = wanted.iter().find(|(level, _)| target(level) == on);
+                    same.map_or(PrivilegeSet::default(), |(_, set)| set)
+                }
+                _ => wanted.at(&level),
+            };
             // MySQL refuses a whole REVOKE that lists a privilege which the account lacks.
-            let gone = privileges.without(same.map_or(PrivilegeSet::default(), |(_, set)| set));
+            let gone = privileges.without(kept);
             if gone.is_empty() {
                 continue;
             }
+            let gone = privilege_list(&level, gone);
             let revoke = format!("REVOKE {gone} ON {on} FROM {account}");
             if !matches!(level, GrantLevel::Routine(_)) {
                 self.revoke(&revoke).await?;
@@ -162,7 +169,17 @@ impl ManagementConn {
                 }
             }
         }
+        // A GRANT on a column needs a lock on its table, so it is not repeated.
+        let mut held = Grants::default();
+        if wanted.has_column_grants() {
+            let now = self.held_grants(definer).await?.into_iter();
+            let columns = now.filter(|grant| matches!(grant.level, GrantLevel::Column(..)));
+            held.extend(columns.map(|grant| (grant.level, grant.privileges)));
+        }
         for (level, set) in wanted.iter() {
+            if held.at(&level) == set {
+                continue;
+            }
             self.grant_to(&account, &level, set).await?;
         }
         Ok(())
@@ -182,6 +199,7 @@ impl ManagementConn {
         let mut out = Vec::new();
         for columns in [
             format!("Db, '', '', CONCAT_WS(',', {of_database}) FROM mysql.db").as_str(),
+            "Db, Table_name, 'COLUMN', Column_priv, Column_name FROM mysql.columns_priv",
             "Db, Table_name, 'TABLE', Table_priv FROM mysql.tables_priv",
             "Db, Routine_name, Routine_type, Proc_priv FROM mysql.procs_priv",
         ] {
@@ -190,12 +208,15 @@ impl ManagementConn {
                 .rows_of(&format!("SELECT {columns} {own}"))
                 .await?
             {
-                let [database, name, kind, names] =
-                    [0, 1, 2, 3].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));
+                let [database, name, kind, names, column] =
+                    [0, 1, 2, 3, 4].map(|n| row.get(n).map_or("", |v| v.trim_end_matches(' ')));
                 let routine = |kind| GrantLevel::Routine(RoutineId::new(kind, database, name));
                 let level = match kind {
                     "" => GrantLevel::Database(database.to_string()),
                     "TABLE" => GrantLevel::Table(TableName::new(database, name)),
+                    "COLUMN" => {
+                        GrantLevel::Column(TableName::new(database, name), column.to_string())
+                    }
                     "FUNCTION" => routine(RoutineKind::Function),
                     _ => routine(RoutineKind::Procedure),
                 };

@@ -3,8 +3,9 @@
 use super::{AccountId, AccountName, ManagementConn, account, pattern};
 use crate::error::ShardError;
 use catalog::Privilege::*;
+use catalog::user::is_reserved_name;
 use catalog::{Capability, GrantLevel, Grants, PrivilegeSet};
-use errors::number::{ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST};
+use errors::number::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
@@ -27,16 +28,11 @@ const DDL: PrivilegeSet = PrivilegeSet::DDL.with(PrivilegeSet::of(&[
 /// a stored program hide a table from another definer's code.
 pub const TEMPORARY_ROLE: &str = "shardwright_temporary";
 
-/// Returns the server privileges of account `id`, whose users have `grants`. Global privileges are granted on
-/// each of `databases`, so that they never reach the server's own.
+/// Returns the server privileges of account `id`, whose users have `grants`. Global privileges and those of
+/// patterns are granted on each of `databases`, so that they never reach the server's own.
 pub fn server_grants(id: AccountId, grants: &Grants, databases: &BTreeSet<String>) -> Grants {
-    let is_reserved = |name: &str| {
-        let name = name.to_lowercase();
-        name.starts_with("shardwright")
-            || ["mysql", "sys", "information_schema", "performance_schema"].contains(&&*name)
-    };
     let mut named = grants.named_databases();
-    named.retain(|name| !is_reserved(name));
+    named.retain(|name| !is_reserved_name(name));
     let mut out = Grants::default();
     for database in databases.union(&named) {
         let within = grants.within(database);
@@ -122,23 +118,41 @@ pub(super) fn target(level: &GrantLevel) -> String {
     match level {
         GrantLevel::Global => "*.*".to_string(),
         GrantLevel::Database(database) => format!("{}.*", pattern(database)),
-        GrantLevel::Table(name) => {
+        GrantLevel::Pattern(pattern) => format!("{}.*", quote_name(pattern.as_str())),
+        GrantLevel::Table(name) | GrantLevel::Column(name, _) => {
             format!("{}.{}", quote_name(&name.database), quote_name(&name.table))
         }
         GrantLevel::Routine(id) => format!("{} {}", id.kind.keyword(), id.name.quoted()),
     }
 }
 
+/// Formats the privileges of GRANT and REVOKE at a level.
+pub(super) fn privilege_list(level: &GrantLevel, set: PrivilegeSet) -> String {
+    let GrantLevel::Column(_, column) = level else {
+        return set.to_string();
+    };
+    let each = set
+        .iter()
+        .map(|p| format!("{} ({})", p.name(), quote_name(column)));
+    Vec::from_iter(each).join(", ")
+}
+
 impl ManagementConn {
     /// Grants privileges to `grantee`, given as SQL. Databases and tables need not exist on this server; a
-    /// missing routine is skipped.
-    pub(super) async fn grant_to(
+    /// missing routine or column is skipped.
+    pub async fn grant_to(
         &mut self,
         grantee: &str,
         level: &GrantLevel,
         set: PrivilegeSet,
     ) -> Result<(), ShardError> {
         let on = target(level);
+        if let GrantLevel::Column(..) = level {
+            let list = privilege_list(level, set);
+            return self
+                .grant_column(&format!("GRANT {list} ON {on} TO {grantee}"))
+                .await;
+        }
         match self
             .conn
             .run_write(&format!("GRANT {set} ON {on} TO {grantee}"))
@@ -157,6 +171,20 @@ impl ManagementConn {
             }
             other => other.map(drop),
         }
+    }
+
+    /// Runs a GRANT on a column. It opens the table, so it fails after a second if that is locked.
+    async fn grant_column(&mut self, sql: &str) -> Result<(), ShardError> {
+        self.conn.set_session("lock_wait_timeout = 1").await?;
+        let granted = match self.conn.run_write(sql).await {
+            Err(ShardError::Server { err, .. })
+                if [ER_NO_SUCH_TABLE, ER_BAD_FIELD_ERROR].contains(&err.code) =>
+            {
+                Ok(())
+            }
+            other => other.map(drop),
+        };
+        granted.and(self.conn.set_session("lock_wait_timeout = DEFAULT").await)
     }
 
     /// Gives an account [`TEMPORARY_ROLE`].

@@ -12,7 +12,7 @@ use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// The system tables. Creating them is idempotent, because two proxies may start at once.
 const TABLES: [&str; 8] = [
     // The coordinator's decision on a distributed transaction; the first insert wins.
@@ -55,6 +55,14 @@ const TABLES: [&str; 8] = [
     "CREATE TABLE IF NOT EXISTS shardwright_sys.version (version INT UNSIGNED NOT NULL PRIMARY KEY) \
      ENGINE=InnoDB",
 ];
+/// The markers of the change stream, on servers with a binlog. Empty unless the stream has been on.
+const MARKER_TABLE: &str = "CREATE TABLE IF NOT EXISTS shardwright_sys.stream_marker (
+        id BINARY(16) NOT NULL,
+        kind TINYINT UNSIGNED NOT NULL,
+        step INT UNSIGNED NOT NULL,
+        participants VARBINARY(16384) NOT NULL,
+        PRIMARY KEY (id, kind)
+     ) ENGINE=InnoDB STATS_AUTO_RECALC=0";
 const MISSING: [u16; 2] = [ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR];
 
 /// Returns an SQL expression for the name of an internal named lock. Clients can take named locks too and
@@ -88,9 +96,14 @@ impl ManagementConn {
         if version >= VERSION {
             return Ok(());
         }
+        // A former primary gets the upgrade by replication. Its own would be an errant transaction.
+        if version > 0 && self.require_writable().await.is_err() {
+            return Ok(());
+        }
         let database = "CREATE DATABASE IF NOT EXISTS shardwright_sys CHARACTER SET utf8mb4";
         self.conn.run(database).await?;
-        for sql in TABLES {
+        let markers = self.conn.has(Capability::Binlog).then_some(MARKER_TABLE);
+        for sql in TABLES.into_iter().chain(markers) {
             self.conn.run(sql).await?;
         }
         let sql = format!("INSERT IGNORE INTO shardwright_sys.version VALUES ({VERSION})");
@@ -195,6 +208,7 @@ impl ManagementConn {
             format!("CREATE ROLE IF NOT EXISTS {COMMIT_ROLE}"),
             format!("GRANT INSERT ON shardwright_sys.branch TO {COMMIT_ROLE}"),
             format!("GRANT INSERT ON shardwright_sys.provisional TO {COMMIT_ROLE}"),
+            format!("GRANT INSERT ON shardwright_sys.stream_marker TO {COMMIT_ROLE}"),
             format!("GRANT SELECT ON shardwright_sys.snapshot TO {COMMIT_ROLE}"),
         ] {
             self.conn.run(&sql).await?;
@@ -230,10 +244,22 @@ impl ManagementConn {
 }
 
 impl ServerConn {
+    /// Like [`lock_name`]. An external server has no system tables, and no clients of the cluster.
+    fn internal_lock_name(&self, what: &str) -> String {
+        if self.is_external {
+            quote_string(what)
+        } else {
+            lock_name(what)
+        }
+    }
+
     /// Acquires the internal named lock `what` of this shard within `wait_s` seconds, until the connection
     /// closes.
     pub async fn get_internal_lock(&mut self, what: &str, wait_s: u64) -> Result<bool, ShardError> {
-        let sql = format!("SELECT GET_LOCK({}, {wait_s})", lock_name(what));
+        let sql = format!(
+            "SELECT GET_LOCK({}, {wait_s})",
+            self.internal_lock_name(what)
+        );
         let response = self
             .run_system(&sql, EngineCommand::Lock, &[what, &wait_s.to_string()])
             .await?;
@@ -242,7 +268,7 @@ impl ServerConn {
 
     /// Releases a lock of [`Self::get_internal_lock`].
     pub async fn release_internal_lock(&mut self, what: &str) -> Result<(), ShardError> {
-        let sql = format!("DO RELEASE_LOCK({})", lock_name(what));
+        let sql = format!("DO RELEASE_LOCK({})", self.internal_lock_name(what));
         self.run_system(&sql, EngineCommand::Unlock, &[what])
             .await
             .map(drop)
@@ -255,7 +281,7 @@ impl ServerConn {
     ) -> Result<Vec<u64>, ShardError> {
         let holders = locks
             .iter()
-            .map(|what| format!("IS_USED_LOCK({})", lock_name(what)));
+            .map(|what| format!("IS_USED_LOCK({})", self.internal_lock_name(what)));
         let sql = format!("SELECT {}", Vec::from_iter(holders).join(", "));
         let rows = self
             .system_rows(&sql, EngineCommand::LockHolders, locks)

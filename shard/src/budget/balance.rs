@@ -18,6 +18,10 @@ const FLOOR_INTERVAL: Duration = Duration::from_secs(2);
 pub enum OptionalWork {
     /// A sample of a running statement, with its plan and lock waits.
     Sample,
+    /// A sample of what the active sessions wait for.
+    Activity,
+    /// An EXPLAIN of a statement whose digest takes much time.
+    Plan,
     /// A read of the latest deadlock that the server has resolved.
     DeadlockHistory,
 }

@@ -151,6 +151,25 @@ impl ServerConn {
         }
     }
 
+    /// Prepares an EXPLAIN of `statement` that does not wait for locks. Its settings stay on the connection.
+    pub async fn prepare_explain(&mut self, statement: &[u8]) -> Result<u32, ShardError> {
+        // If a timeout interrupts MariaDB while it opens a table, it caches the table without some of its
+        // triggers, and writes fail.
+        let time_limit = if self.is_mariadb() {
+            "max_statement_time = 0"
+        } else {
+            "max_execution_time = 300"
+        };
+        // MySQL raises both lock timeouts to a second.
+        let limits = format!(
+            "SET autocommit = 1, lock_wait_timeout = 0, innodb_lock_wait_timeout = 0, {time_limit}, \
+             sql_notes = 1, sql_select_limit = DEFAULT, character_set_results = utf8mb4"
+        );
+        self.run(&limits).await?;
+        let text = [b"EXPLAIN FORMAT=TRADITIONAL ", statement].concat();
+        self.prepare_internal(&text).await
+    }
+
     /// Returns true if MySQL reports that a thread's statement scans a table without an index.
     pub async fn scans_without_index(&mut self, thread: u32) -> Result<bool, ShardError> {
         if self.is_mariadb() {

@@ -30,6 +30,18 @@ fn view_row(view: &TableName) -> String {
 }
 
 impl ServerConn {
+    /// Returns the name of an event that the server runs, and that is in `database` or mentions it.
+    pub async fn scheduled_event(&mut self, database: &str) -> Result<Option<String>, ShardError> {
+        let sql = format!(
+            "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS \
+             WHERE STATUS = 'ENABLED' AND @@event_scheduler = 'ON' \
+             AND ({} OR LOCATE('{}', HEX(LOWER(EVENT_DEFINITION)))) LIMIT 1",
+            is_named("EVENT_SCHEMA", database),
+            hex::encode_upper(database.to_lowercase())
+        );
+        Ok(self.internal_rows(&sql).await?.concat().pop())
+    }
+
     /// Returns true if the server shows this account a procedure or function.
     pub async fn has_routine(&mut self, id: &RoutineId) -> Result<bool, ShardError> {
         self.has_row(&routine_row(id)).await
@@ -40,7 +52,7 @@ impl ServerConn {
         let row = match object {
             GrantLevel::Routine(id) => routine_row(id),
             GrantLevel::Table(view) => view_row(view),
-            GrantLevel::Global | GrantLevel::Database(_) => return Ok(false),
+            _ => return Ok(false),
         };
         self.has_row(&format!("{row} AND SECURITY_TYPE = 'INVOKER'"))
             .await
@@ -49,7 +61,12 @@ impl ServerConn {
     /// Returns the server's error if this account, or a view's definer, may not read the view.
     pub async fn check_view(&mut self, view: &TableName) -> Result<Option<ErrPacket>, ShardError> {
         let sql = format!("SELECT * FROM {}", view.quoted());
-        match self.prepare(sql.as_bytes()).await? {
+        self.check_statement(sql.as_bytes()).await
+    }
+
+    /// Prepares and closes a statement. Returns the server's error, if any.
+    pub async fn check_statement(&mut self, text: &[u8]) -> Result<Option<ErrPacket>, ShardError> {
+        match self.prepare(text).await? {
             Ok(prepared) => {
                 self.queue_close(prepared.id);
                 self.flush().await.map(|()| None)

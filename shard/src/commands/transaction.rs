@@ -113,6 +113,8 @@ impl ServerConn {
         savepoints: &[String],
     ) {
         self.unplan(Section::Transaction);
+        self.write_step = None;
+        self.has_logged_change = false;
         if let Some(next) = next {
             self.plan(Section::Transaction, &next.sql(), Effect::Done);
         }
@@ -129,6 +131,7 @@ impl ServerConn {
     /// autocommit off if it is on, so that the server starts a transaction implicitly.
     pub fn plan_transaction_under_locks(&mut self, autocommit: bool, savepoints: &[String]) {
         self.unplan(Section::Transaction);
+        self.write_step = None;
         if autocommit {
             self.plan(Section::Transaction, "SET autocommit=0", Effect::Done);
             self.begun = TransactionKind::UnderLocks;

@@ -88,7 +88,7 @@ impl ServerConn {
     /// Queues a COMMIT together with the record that marks it as provisional.
     pub(super) async fn put_provisional_commit(&mut self, gid: &str) -> Result<(), ShardError> {
         let note = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{gid}')");
-        self.plan_as_committer(Section::Request, &note, Some(STOP_UNDO_LOGGING));
+        self.plan_as_committer(Section::Request, &[&note], Some(STOP_UNDO_LOGGING));
         self.put_query(b"COMMIT").await
     }
 

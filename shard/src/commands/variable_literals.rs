@@ -250,6 +250,15 @@ fn plain_name(name: &str) -> String {
     name.chars().filter(|c| *c != '\0').collect()
 }
 
+/// Returns the value of a literal that this module has made of an integer or of ASCII text.
+pub fn literal_text(literal: &str) -> Option<String> {
+    match literal.split('\'').nth(1) {
+        Some(digits) => String::from_utf8(hex::decode(digits).ok()?).ok(),
+        None if literal.contains("NULL") => None,
+        None => Some(literal.trim_matches(|c: char| !c.is_ascii_digit()).into()),
+    }
+}
+
 fn string_literal(hex: &str, collation: &str) -> String {
     let collation = plain_name(collation);
     let charset = collation.split('_').next().unwrap_or_default();

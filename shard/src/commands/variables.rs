@@ -9,6 +9,7 @@ use sql::ident::quote_name;
 use sql::literal::quote_string_in;
 use sql::parameters::ParameterValue;
 use sql::user_variable::canonical_name;
+use std::collections::BTreeMap;
 use wire::framer::Expect;
 
 /// Lists the user variables of a connection on MariaDB.
@@ -121,6 +122,42 @@ impl ServerConn {
             "SHOW SESSION VARIABLES WHERE Variable_name IN ({names})"
         ))
         .await
+    }
+
+    /// Returns the session variables that a binlog records with DDL, by name. Collations are ids.
+    pub async fn logged_variables(
+        &mut self,
+        flavor: sql::Flavor,
+    ) -> Result<BTreeMap<String, String>, ShardError> {
+        let mut names = vec![
+            "sql_mode",
+            "time_zone",
+            "foreign_key_checks",
+            "explicit_defaults_for_timestamp",
+            "auto_increment_increment",
+            "auto_increment_offset",
+            "collation_connection",
+            "collation_server",
+        ];
+        names.extend(flavor.mariadb.then_some("check_constraint_checks"));
+        // Only this table has the ids of MariaDB's UCA 14 collations.
+        let collations = if flavor.mariadb && flavor.version >= 101_000 {
+            "COLLATION_CHARACTER_SET_APPLICABILITY WHERE FULL_COLLATION_NAME"
+        } else {
+            "COLLATIONS WHERE COLLATION_NAME"
+        };
+        let values = Vec::from_iter(names.iter().map(|name| {
+            if name.starts_with("collation") {
+                format!("(SELECT ID FROM information_schema.{collations} = @@{name})")
+            } else {
+                format!("@@{name}")
+            }
+        }));
+        let row = self
+            .internal_rows(&format!("SELECT {} LIMIT 1", values.join(", ")))
+            .await?
+            .concat();
+        Ok(names.into_iter().map(String::from).zip(row).collect())
     }
 
     async fn pairs_of(&mut self, sql: &str) -> Result<Vec<(String, String)>, ShardError> {

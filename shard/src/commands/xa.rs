@@ -1,5 +1,6 @@
 //! Branches of distributed transactions: XA statements and the coordinator's commit decision.
 
+use super::stream_markers::{CommitMarkers, kind};
 use super::transaction::TransactionKind;
 use super::undo_log::LIST_PROVISIONAL;
 use crate::commands::transaction::{Begin, NextTransaction};
@@ -65,7 +66,7 @@ impl ServerConn {
             let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
                         SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
                         LIMIT 1 INTO @shardwright_snapshot";
-            self.plan_as_committer(Section::Transaction, read, None);
+            self.plan_as_committer(Section::Transaction, &[read], None);
             self.plan_use_after_role();
         }
         for name in savepoints {
@@ -73,13 +74,20 @@ impl ServerConn {
         }
     }
 
-    /// Plans a statement on the system tables under the commit role, followed by the optional assignment
+    /// Plans statements on the system tables under the commit role, followed by the optional assignment
     /// `then`, which only MariaDB accepts in that position.
-    pub(super) fn plan_as_committer(&mut self, section: Section, sql: &str, then: Option<&str>) {
+    pub(super) fn plan_as_committer(
+        &mut self,
+        section: Section,
+        statements: &[&str],
+        then: Option<&str>,
+    ) {
         if self.has_roles {
             self.plan(section, &format!("SET ROLE {COMMIT_ROLE}"), Effect::Done);
         }
-        self.plan(section, sql, Effect::Done);
+        for sql in statements {
+            self.plan(section, sql, Effect::Done);
+        }
         let off = self.has_roles.then_some("ROLE NONE");
         let trailing: Vec<&str> = off.into_iter().chain(then).collect();
         if !trailing.is_empty() {
@@ -93,10 +101,21 @@ impl ServerConn {
     }
 
     /// Sends the statements that prepare the branch, without waiting for the response.
-    pub async fn send_prepare(&mut self) -> Result<(), ShardError> {
+    pub async fn send_prepare(
+        &mut self,
+        markers: Option<&CommitMarkers>,
+    ) -> Result<(), ShardError> {
         // The branch's first write was never sent, so it has no changes.
         let is_unwritten = self.has_planned_name();
         self.unplan_all();
+        if let Some(markers) = markers {
+            if self.begun.is_xa() && !self.has_logged_change {
+                let marker = self.marker_statement(kind::BRANCH, markers);
+                self.plan_as_committer(Section::Transaction, &[&marker], None);
+            } else if self.is_branch() && self.write_step != Some(markers.last_step) {
+                self.plan_step_end();
+            }
+        }
         match self.begun.clone() {
             TransactionKind::Xa(xid) => {
                 self.plan(Section::Transaction, &format!("XA END {xid}"), Effect::Done);
@@ -135,11 +154,21 @@ impl ServerConn {
 
     /// Sends COMMIT together with the commit decision for `gid` (hexadecimal), so that both take effect
     /// atomically. If a decision already exists, nothing commits.
-    pub async fn send_decision(&mut self, gid: &str) -> Result<(), ShardError> {
-        self.unplan_all();
+    pub async fn send_decision(
+        &mut self,
+        gid: &str,
+        markers: Option<&CommitMarkers>,
+    ) -> Result<(), ShardError> {
+        // Without its START TRANSACTION, an unused branch would commit decision and marker separately.
+        if markers.is_none() || self.in_transaction {
+            self.unplan_all();
+        }
         let decision = self.decision_statement(gid, Decision::Committed);
-        if self.has(Capability::NativeSql) {
-            self.plan_as_committer(Section::Request, &decision, None);
+        if let Some(markers) = markers {
+            let marker = self.marker_statement(kind::DECISION, markers);
+            self.plan_as_committer(Section::Request, &[&decision, &marker], None);
+        } else if self.has(Capability::NativeSql) {
+            self.plan_as_committer(Section::Request, &[&decision], None);
         } else {
             self.plan_statement(&decision);
         }

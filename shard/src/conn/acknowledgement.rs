@@ -5,6 +5,7 @@ use super::{ServerConn, ServerResponse};
 use crate::error::ShardError;
 use crate::priority::Priority;
 use errors::AvailabilityError;
+use std::time::Instant;
 use wire::framer::Expect;
 
 impl ServerConn {
@@ -22,6 +23,13 @@ impl ServerConn {
         }
         // Boxed, because this future is embedded in that of every statement.
         Box::pin(self.wait_for_check(priority)).await
+    }
+
+    /// Like [`Self::confirm_commit`], for commits of others that this connection has just seen, and that may
+    /// have waited for a replica `since` then.
+    pub async fn confirm_visible_commits(&mut self, since: Instant) -> Result<(), ShardError> {
+        self.requested_at = since;
+        self.confirm_commit().await
     }
 
     /// Like [`Self::run`], but never holds back the OK, which therefore proves no commit.

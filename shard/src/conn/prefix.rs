@@ -281,7 +281,7 @@ impl ServerConn {
             Effect::Branch(xid) => self.begun = TransactionKind::Xa(xid),
             Effect::UndoLogged(gid) => self.begun = TransactionKind::UndoLogged(gid),
             Effect::RelativeUpdates(relative_updates) => self.relative_updates = relative_updates,
-            Effect::Released | Effect::Harmless | Effect::Done => {}
+            Effect::StepEnd(_) | Effect::Released | Effect::Harmless | Effect::Done => {}
         }
     }
 

@@ -27,6 +27,8 @@ pub(crate) enum Effect {
     UndoLogged(Rc<str>),
     /// Turns undo logging of changes as relative updates on or off.
     RelativeUpdates(bool),
+    /// Marks the end of this write step. The request does not depend on it.
+    StepEnd(u32),
     /// Ends the transaction of the previous lease; see [`ServerConn::end_without_waiting`].
     Released,
     /// No effect that the request depends on.
@@ -105,7 +107,7 @@ impl PrefixQueue {
     /// Returns true if the request behaves the same without the prefixes.
     pub(super) fn is_harmless(&self) -> bool {
         let mut all = self.sections.iter().flat_map(|p| &p.effects);
-        all.all(|e| matches!(e, Effect::Harmless))
+        all.all(|e| matches!(e, Effect::Harmless | Effect::StepEnd(_)))
     }
 
     /// Returns true if a prefix contains a semicolon, so that a server might parse it as two statements.
@@ -167,8 +169,18 @@ impl ServerConn {
         self.planned.sections[section as usize].clear();
     }
 
+    /// Returns the write step whose marker is still unsent. No later step has changes on this connection.
+    pub(crate) fn planned_step_end(&self) -> Option<u32> {
+        let mut effects = self.planned_effects(Section::Transaction).iter();
+        effects.find_map(|effect| match effect {
+            Effect::StepEnd(step) => Some(*step),
+            _ => None,
+        })
+    }
+
     /// Discards all unsent prefixes.
     pub(crate) fn unplan_all(&mut self) {
+        self.write_step = self.planned_step_end().or(self.write_step);
         self.planned.sections.iter_mut().for_each(Prefixes::clear);
     }
 }

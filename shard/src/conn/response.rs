@@ -123,6 +123,7 @@ impl ServerConn {
             Control::Err => {
                 let mut err = ErrPacket::decode(payload).map_err(|e| self.broken(e))?;
                 crate::account::mask_account(&mut err);
+                crate::account::explain_missing_privilege(&mut err);
                 response.err = Some(err);
             }
             Control::PrepareOk => response.head = payload.to_vec(),

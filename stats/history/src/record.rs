@@ -26,21 +26,24 @@ pub(crate) enum Part {
     Partitions,
     Slow,
     Deadlocks,
+    Activity,
 }
 
 impl Part {
-    pub(crate) const ALL: [Part; 5] = [
+    pub(crate) const ALL: [Part; 6] = [
         Part::Summary,
         Part::Digests,
         Part::Partitions,
         Part::Slow,
         Part::Deadlocks,
+        Part::Activity,
     ];
 
     /// The parts that a query reads.
     pub(crate) fn of(selection: &Selection) -> &'static [Part] {
         match selection {
             Selection::Load => &[Part::Summary],
+            Selection::Activity { .. } => &[Part::Summary, Part::Activity],
             Selection::Digests | Selection::Sparklines(_) => &[Part::Summary, Part::Digests],
             Selection::Digest(_) => &[Part::Summary, Part::Digests, Part::Slow],
             Selection::Partitions => &[Part::Summary, Part::Partitions],
@@ -91,7 +94,7 @@ impl Key {
 fn digest_entry(view: &DigestView) -> Option<(DigestId, Vec<u8>)> {
     Some((
         view.id,
-        serialize(&(&view.database, &view.text, &view.stats))?,
+        serialize(&(&view.database, &view.text, &view.stats, &view.details))?,
     ))
 }
 
@@ -107,12 +110,19 @@ fn deserialize<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
 pub(crate) fn encode(interval: &Interval, part: Part) -> Option<Vec<u8>> {
     let plain = match part {
         Part::Summary => serialize(&interval.summary),
+        Part::Activity if interval.activity.rows.is_empty() => None,
+        Part::Activity => serialize(&interval.activity),
         Part::Digests => serialize(&Vec::from_iter(
             interval.digests.iter().filter_map(digest_entry),
         )),
         Part::Partitions => serialize(&interval.partitions),
         Part::Slow => serialize(&interval.slow),
-        Part::Deadlocks => serialize(&interval.deadlocks),
+        Part::Deadlocks if interval.deadlocks.is_empty() => None,
+        Part::Deadlocks => {
+            let clients = interval.deadlocks.iter().flat_map(|d| &d.clients);
+            let transactions = Vec::from_iter(clients.map(|client| &client.transaction));
+            serialize(&(&interval.deadlocks, &transactions))
+        }
     };
     // An empty collection is only its length.
     let plain = plain.filter(|bytes| *bytes != [0])?;
@@ -132,10 +142,20 @@ pub(crate) fn decode(
     let plain = zstd::decode_all(record).ok()?;
     match part {
         Part::Summary => interval.summary = deserialize(&plain)?,
+        Part::Activity => interval.activity = deserialize(&plain)?,
         Part::Digests => interval.digests = digests(&plain, selection)?,
         Part::Partitions => interval.partitions = deserialize(&plain)?,
         Part::Slow => interval.slow = deserialize(&plain)?,
-        Part::Deadlocks => interval.deadlocks = deserialize(&plain)?,
+        Part::Deadlocks => {
+            let (deadlocks, rest) = postcard::take_from_bytes(&plain).ok()?;
+            interval.deadlocks = deadlocks;
+            // Older records end before the transactions.
+            let transactions: Vec<Vec<String>> = deserialize(rest).unwrap_or_default();
+            let clients = interval.deadlocks.iter_mut().flat_map(|d| &mut d.clients);
+            for (client, transaction) in clients.zip(transactions) {
+                client.transaction = transaction;
+            }
+        }
     }
     Some(())
 }
@@ -147,12 +167,15 @@ fn digests(plain: &[u8], selection: &Selection) -> Option<DigestSet> {
         .into_iter()
         .filter(|(id, _)| selection.needs_digest(*id))
     {
-        let (database, text, stats): (String, String, StatementStats) = deserialize(entry)?;
+        let (head, rest) = postcard::take_from_bytes(entry).ok()?;
+        let (database, text, stats): (String, String, StatementStats) = head;
         digests.add(DigestView {
             id,
             database,
             text,
             stats,
+            // Older records end before the details.
+            details: deserialize(rest).unwrap_or_default(),
         });
     }
     Some(digests)
@@ -164,6 +187,7 @@ pub(crate) fn select(interval: &Interval, selection: &Selection) -> Interval {
     for part in Part::of(selection) {
         match part {
             Part::Summary => copy.summary = interval.summary.clone(),
+            Part::Activity => copy.activity = interval.activity.clone(),
             Part::Digests => {
                 let needed = interval
                     .digests
@@ -182,8 +206,60 @@ pub(crate) fn select(interval: &Interval, selection: &Selection) -> Interval {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use stats::SlowStatement;
-    use stats::evidence::{Evidence, ObservedExecution, ObservedWait};
+    use stats::activity::ActiveTime;
+    use stats::details::{DigestDetails, ErrorCount};
+    use stats::evidence::{Evidence, LockClient, ObservedExecution, ObservedWait, Repetition};
+    use stats::history::Deadlock;
+    use stats::{Digest, SampledPlan, SlowStatement};
+
+    #[test]
+    fn details_activity_and_deadlock_transactions_are_read_back() {
+        let mut written = Interval::default();
+        written.digests.add(DigestView {
+            id: Digest::new("bank", "SELECT ?".into()).id,
+            database: "bank".into(),
+            text: "SELECT ?".into(),
+            stats: StatementStats::default(),
+            details: DigestDetails {
+                plans: vec![SampledPlan {
+                    rows: vec![Default::default()],
+                    ..Default::default()
+                }],
+                errors: vec![ErrorCount {
+                    code: 1054,
+                    count: 2,
+                    first_ms: 3,
+                    message: "Unknown column".into(),
+                }],
+                tags: vec![Default::default()],
+                repetition: Repetition {
+                    count: 20,
+                    after: Some("BEGIN".into()),
+                },
+                ..Default::default()
+            },
+        });
+        written.activity.rows.push(ActiveTime {
+            labels: Default::default(),
+            active_us: 7,
+        });
+        let client = |statement: &str| LockClient {
+            transaction: vec![statement.to_string()],
+            ..Default::default()
+        };
+        written.deadlocks.push(Deadlock {
+            at_ms: 1,
+            shards: vec!["s1".into()],
+            indexes: Vec::new(),
+            clients: vec![client("DELETE FROM a"), client("DELETE FROM b")],
+        });
+        let mut read = Interval::default();
+        for part in [Part::Digests, Part::Activity, Part::Deadlocks] {
+            let record = encode(&written, part).unwrap();
+            decode(&record, part, &Selection::Digests, &mut read).unwrap();
+        }
+        assert_eq!(read, written);
+    }
 
     #[test]
     fn a_change_to_a_stored_type_needs_a_new_format() {

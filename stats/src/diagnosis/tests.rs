@@ -91,5 +91,7 @@ fn an_index_does_not_help_a_statement_that_returns_most_rows() {
     assert_eq!(cause(s.clone(), |_| ()), Some(SlowCause::LargeTransfer));
     // This size does not explain a minute.
     let slower = |s: &mut SlowStatement| (s.total_us, s.evidence) = (60_000_000, None);
-    assert_eq!(cause(s, slower), None);
+    assert_eq!(cause(s.clone(), slower), None);
+    s.merge_us = 40_000_000;
+    assert_eq!(cause(s, slower), Some(SlowCause::LargeTransfer));
 }

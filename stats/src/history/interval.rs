@@ -1,6 +1,7 @@
 //! Everything that a proxy recorded in an interval of time. Intervals merge, and stay bounded in size.
 
 use super::event::{Deadlock, Marker, MarkerKind};
+use crate::activity::Activity;
 use crate::digest_report::DigestSet;
 use crate::partitions::PartitionTable;
 use crate::slow_statement::SlowStatement;
@@ -16,8 +17,6 @@ pub(super) const DIGESTS_MAX: usize = 2_000;
 const SLOW_MAX: usize = 200;
 /// Markers, deadlocks and proxy names per interval.
 pub(super) const EVENTS_MAX: usize = 100;
-/// Equal markers within this time are one change, seen by several proxies.
-const SAME_MARKER_MS: u64 = 10_000;
 
 /// The load of an interval, and what every query needs to know about it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -40,10 +39,8 @@ impl Summary {
         let room = EVENTS_MAX.saturating_sub(self.proxies.len());
         self.proxies.extend(other.proxies.into_iter().take(room));
         for marker in other.markers {
-            let is_same = |m: &Marker| {
-                m.text == marker.text && m.at_ms.abs_diff(marker.at_ms) < SAME_MARKER_MS
-            };
-            if !self.markers.iter().any(is_same) {
+            if !self.markers.iter().any(|known| known.covers(&marker)) {
+                self.markers.retain(|known| !marker.covers(known));
                 self.markers.push(marker);
             }
         }
@@ -60,6 +57,8 @@ impl Summary {
 pub struct Interval {
     /// The load and the markers.
     pub summary: Summary,
+    /// The active sessions.
+    pub activity: Activity,
     /// The statistics by digest.
     pub digests: DigestSet,
     /// The load by partition.
@@ -74,6 +73,7 @@ impl Interval {
     /// Adds the contents of another interval.
     pub fn merge(&mut self, other: Interval) {
         self.summary.merge(other.summary);
+        self.activity.merge(other.activity);
         self.digests.merge(other.digests);
         self.digests.truncate(DIGESTS_MAX);
         self.partitions.merge(&other.partitions);

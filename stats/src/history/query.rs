@@ -3,6 +3,7 @@
 use super::event::Deadlock;
 use super::interval::{DIGESTS_MAX, EVENTS_MAX, Interval, Summary};
 use super::time_range::TimeRange;
+use crate::activity::{Activity, ActivityLabels};
 use crate::digest::DigestId;
 use crate::digest_report::DigestSet;
 use crate::partitions::{PartitionKey, PartitionLoad, merge_partitions};
@@ -13,6 +14,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
+/// The values of an activity label that are named per point.
+const ACTIVE_VALUES_MAX: usize = 20;
 /// The busiest partitions that are reported per point.
 const PARTITIONS_MAX: usize = 1_024;
 
@@ -42,6 +45,13 @@ impl SlowOrder {
 pub enum Selection {
     /// The series of all statements.
     Load,
+    /// The active sessions.
+    Activity {
+        /// Only the time with these labels.
+        filter: Box<ActivityLabels>,
+        /// The label that splits the series.
+        by: String,
+    },
     /// The statistics of each digest over the whole range.
     Digests,
     /// One digest's statistics and series, and an example of each diagnosed cause.
@@ -64,6 +74,14 @@ pub enum Selection {
 }
 
 impl Selection {
+    /// Selects the activity that matches `filter`, with a series for each value of the label `by`.
+    pub fn activity(filter: ActivityLabels, by: &str) -> Self {
+        Self::Activity {
+            filter: Box::new(filter),
+            by: by.to_string(),
+        }
+    }
+
     /// True if the query needs this digest's statistics.
     pub fn needs_digest(&self, id: DigestId) -> bool {
         match self {
@@ -98,6 +116,9 @@ pub struct HistoryQuery {
 pub struct Point {
     /// The statistics of all statements, or of the selected digest.
     pub stats: StatementStats,
+    /// The active time by the selected label, in microseconds.
+    #[serde(default)]
+    pub active_us: BTreeMap<String, u64>,
     /// The total time of each selected digest, in microseconds.
     pub digests_us: BTreeMap<DigestId, u64>,
     /// The load by partition.
@@ -107,6 +128,9 @@ pub struct Point {
 impl Point {
     fn merge(&mut self, other: Point) {
         self.stats.merge(&other.stats);
+        for (value, us) in other.active_us {
+            *self.active_us.entry(value).or_default() += us;
+        }
         for (id, us) in other.digests_us {
             *self.digests_us.entry(id).or_default() += us;
         }
@@ -127,6 +151,9 @@ pub struct HistoryReport {
     pub step_s: u64,
     /// The summary of the whole range.
     pub summary: Summary,
+    /// The selected activity, over the whole range.
+    #[serde(default)]
+    pub activity: Activity,
     /// The series, by the start of each step in Unix seconds. Steps without history are absent.
     pub series: BTreeMap<u64, Point>,
     /// The selected digests, over the whole range.
@@ -145,6 +172,15 @@ impl HistoryReport {
         let mut point = Point::default();
         match selection {
             Selection::Load => point.stats = interval.summary.stats.clone(),
+            Selection::Activity { filter, by } => {
+                let mut activity = interval.activity;
+                activity.rows.retain(|row| filter.matches(&row.labels));
+                for (rank, (value, us)) in activity.by(by).into_iter().enumerate() {
+                    let value = if rank < ACTIVE_VALUES_MAX { value } else { "" };
+                    *point.active_us.entry(value.to_string()).or_default() += us;
+                }
+                self.activity.merge(activity);
+            }
             Selection::Digests => {
                 self.digests.merge(interval.digests);
                 self.digests.truncate(2 * DIGESTS_MAX);
@@ -205,6 +241,7 @@ impl HistoryReport {
             self.add_point(at_s, point);
         }
         self.summary.merge(other.summary);
+        self.activity.merge(other.activity);
         self.digests.merge(other.digests);
         self.slow.extend(other.slow);
         self.add_deadlocks(other.deadlocks);
@@ -216,6 +253,11 @@ impl HistoryReport {
         let TimeRange { from_s, to_s } = self.range.rounded(step_s);
         let starts = (from_s..to_s).step_by(step_s as usize);
         starts.map(|at_s| (at_s, self.series.get(&at_s)))
+    }
+
+    /// The seconds of the steps that have history.
+    pub fn recorded_s(&self) -> u64 {
+        self.series.keys().map(|at_s| self.seconds_of(*at_s)).sum()
     }
 
     /// The seconds of the step at `at_s` that lie in the range; the first and last step may be shorter.

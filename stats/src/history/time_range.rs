@@ -70,6 +70,13 @@ impl TimeRange {
         is_valid.then_some(range).ok_or(InvalidRange::Length)
     }
 
+    /// The last `minutes` up to and including the Unix time `now_ms`.
+    pub fn last_minutes(minutes: u64, now_ms: u64) -> Self {
+        let to_s = now_ms / 1_000 + 1;
+        let from_s = to_s.saturating_sub(minutes * 60);
+        Self { from_s, to_s }
+    }
+
     /// The length in seconds.
     pub fn length_s(self) -> u64 {
         self.to_s.saturating_sub(self.from_s)

@@ -1,6 +1,8 @@
 //! S3 against MinIO, and physical backups with `mariadb-backup`. `make soak PARTS=backup` installs both.
 
-use super::fixture::{Standalone, archived_now, assert_restores, change, contents, fill, restore};
+use super::fixture::{
+    Standalone, archived_now, as_root, assert_restores, change, contents, fill, restore,
+};
 use crate::harness::bare_server::BareServer;
 use crate::harness::binaries::shardctl;
 use crate::harness::cluster::cached_install_env;
@@ -103,7 +105,7 @@ async fn physical_backup_is_extracted_and_rolled_forward() {
         .as_str()
         .unwrap()
         .to_string();
-    let mut ports = Vec::new();
+    let mut targets = Vec::new();
     let mut running = Vec::new();
     for shard in ["s1", "s2"] {
         let dir = TestDir::new("extracted");
@@ -125,7 +127,7 @@ async fn physical_backup_is_extracted_and_rolled_forward() {
             .await,
             dir,
         ));
-        ports.push(port);
+        targets.push(as_root(port));
     }
-    assert_restores(&location, &ports, &rows).await;
+    assert_restores(&location, &targets, &rows).await;
 }

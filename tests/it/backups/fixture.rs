@@ -141,7 +141,17 @@ pub async fn archived_now(mut list: impl AsyncFnMut() -> Value) -> String {
     UtcTimestamp(windows.last().unwrap()["to_ms"].as_u64().unwrap()).to_string()
 }
 
-/// A proxy with an embedded metadata node, on servers that accept root without a password.
+/// Describes a server whose management account is root without a password.
+pub fn as_root(port: u16) -> Server {
+    Server {
+        port,
+        user: "root",
+        password: "",
+        manages: true,
+    }
+}
+
+/// A proxy with an embedded metadata node.
 pub struct Standalone {
     pub proxy: ProxyProcess,
     pub dir: TestDir,
@@ -149,22 +159,23 @@ pub struct Standalone {
 }
 
 impl Standalone {
+    /// Starts on servers that accept root without a password.
     pub fn start(ports: &[u16], environment: &[(&str, &str)]) -> Standalone {
+        Self::on(
+            &Vec::from_iter(ports.iter().copied().map(as_root)),
+            environment,
+        )
+    }
+
+    pub fn on(servers: &[Server], environment: &[(&str, &str)]) -> Standalone {
         let dir = TestDir::new("backed-up");
         let token = secret_file(&dir, "token", &"0123456789abcdef".repeat(2));
-        let server = |port: &u16| Server {
-            port: *port,
-            user: "root",
-            password: "",
-            manages: true,
-        };
         let users = format!(
             "[[users]]\nname = 'app'\npassword = {:?}\n",
             verifiers("pw")
         );
         let environment = [environment, &[("SHARDWRIGHT_ADMIN__TOKEN_FILE", &token)]].concat();
-        let servers = Vec::from_iter(ports.iter().map(server));
-        let proxy = ProxyProcess::start_with_env("backed-up", &servers, &users, &environment);
+        let proxy = ProxyProcess::start_with_env("backed-up", servers, &users, &environment);
         Standalone { proxy, dir, token }
     }
 
@@ -240,17 +251,21 @@ pub async fn assert_replay_is_not_annotated(port: u16) {
 }
 
 /// Restores onto `targets`, and asserts that the new cluster has `rows` and works.
-pub async fn assert_restores(location: &str, targets: &[u16], rows: &[String]) {
-    let (code, text) = restore(location, targets, &[]);
+pub async fn assert_restores(location: &str, targets: &[Server], rows: &[String]) {
+    let dir = TestDir::new("restore-account");
+    let password = secret_file(&dir, "password", targets[0].password);
+    let account = ["--user", targets[0].user, "--password-file", &password];
+    let ports = Vec::from_iter(targets.iter().map(|server| server.port));
+    let (code, text) = restore(location, &ports, &account);
     assert!(code == 0 && !text.contains("note:"), "{text}");
-    let restored = Standalone::start(targets, &[]);
+    let restored = Standalone::on(targets, &[]);
     let mut c = restored.connect().await;
     assert_eq!(contents(&mut c).await, rows);
     assert_works(&mut c, restored.proxy.port).await;
     let leftovers = "SELECT TABLE_NAME FROM information_schema.TABLES \
                      WHERE TABLE_NAME IN ('restored_state', 'own_account')";
     assert_eq!(
-        connect(targets[0])
+        connect(ports[0])
             .await
             .query::<String, _>(leftovers)
             .await

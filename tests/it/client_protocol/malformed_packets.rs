@@ -187,7 +187,7 @@ fn broken_commands_get_errors() {
     r.send(0, &[0x1c, 9, 0, 0, 0]);
     assert_eq!(r.error(), 1210 + 33);
     r.send(0, &[0x12]);
-    assert_eq!(r.error(), 1235);
+    assert_eq!(r.error(), 1236);
     r.send(0, b"\x03select 'open");
     assert_eq!(r.error(), 1064);
     r.send(0, b"\x03");

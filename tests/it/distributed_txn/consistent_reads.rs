@@ -3,9 +3,10 @@
 use crate::distributed_txn::coordinator_abort::MODES;
 use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
+use crate::harness::signal::signal;
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::ctl_ok;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;

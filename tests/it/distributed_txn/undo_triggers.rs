@@ -1,8 +1,8 @@
 //! Clients can neither change nor read the triggers of the undo log.
 
-use crate::harness::cluster::{Cluster, connect, database, shared};
+use crate::harness::cluster::{Cluster, connect, database, shared, transaction_mode};
 use crate::harness::configured::servers_of;
-use crate::harness::wait::eventually;
+use crate::harness::wait::{eventually, within_deadline};
 use crate::operation::shardctl::json;
 use crate::query::syntax::all_fail_with;
 use crate::schema_change::stored_objects::run;
@@ -176,6 +176,55 @@ async fn schema_changes_leave_unaffected_undo_logs_alone() {
     cluster.stop();
 }
 
+/// Returns an SQL expression for the name of the lock under which a table's undo log is set up.
+fn setup_lock(db: &str, table: &str) -> String {
+    let query = txn::undo::before_images(&catalog::TableName::new(db, table), &[]);
+    let mut words = query.split([' ', '.']);
+    let undo_table = words.find(|word| word.starts_with("undo_")).unwrap();
+    shard::account::lock_name(undo_table)
+}
+
+#[tokio::test]
+async fn undo_log_of_a_parent_is_restored_after_a_deadlock_with_another_setup() {
+    if transaction_mode().is_some_and(|mode| mode != "compensating") {
+        return;
+    }
+    let (mut c, db) = database().await;
+    let (mut rival, _) = with_undo_triggers(shared(), &mut c, &db).await;
+    let parent_lock = setup_lock(&db, "t");
+    let child_lock = setup_lock(&db, "u");
+    // Like a background pass that sets up the child, the rival locks the child and then the parent.
+    run(&mut rival, &[&format!("DO GET_LOCK({child_lock}, 60)")]).await;
+    let win_deadlock = async {
+        let is_held = format!("SELECT IS_USED_LOCK({parent_lock}) IS NOT NULL");
+        eventually("the proxy restores the parent", async || {
+            rival.query_first(&is_held).await.unwrap() == Some(true)
+        })
+        .await;
+        // The later request loses, and the proxy keeps repeating its own.
+        let take = format!("SELECT GET_LOCK({parent_lock}, 60)");
+        while rival.query_drop(&take).await.is_err() {}
+        run(&mut rival, &["DO RELEASE_ALL_LOCKS()"]).await;
+    };
+    let create_child = [
+        "CREATE TABLE u (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES t (id)) SHARD BY LIST (id) \
+         (PARTITION a VALUES IN (1, 3) ON s1, PARTITION b DEFAULT ON s2)",
+    ];
+    tokio::join!(
+        run(&mut c, &create_child),
+        within_deadline("the rival", win_deadlock)
+    );
+    // Having read the child, this transaction could not create the parent's triggers on it.
+    let write = [
+        "BEGIN",
+        "DELETE FROM t WHERE id = 1",
+        "SELECT * FROM u WHERE id = 2 FOR UPDATE",
+        "DELETE FROM t WHERE id = 2",
+        "COMMIT",
+    ];
+    run(&mut c, &write).await;
+}
+
 /// MariaDB caches a table with the syntax error that a KILL causes while it parses the table's triggers.
 #[tokio::test]
 async fn table_whose_trigger_parsing_was_killed_recovers() {
@@ -208,4 +257,48 @@ async fn table_whose_trigger_parsing_was_killed_recovers() {
         eventually(&what, async || c.query_drop(&insert).await.is_ok()).await;
     }
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
+}
+
+/// Runs `statement` while `shard` caches table `t` in that state, and checks that no other trigger is lost.
+async fn assert_keeps_unparsed_triggers(c: &mut Conn, shard: &mut Conn, db: &str, statement: &str) {
+    let body = "SET z = 1 + 2 + 3; ".repeat(5_000);
+    for name in ["slow", "later"] {
+        let trigger = format!(
+            "CREATE TRIGGER {db}.{name} AFTER DELETE ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END"
+        );
+        shard.query_drop(trigger).await.unwrap();
+    }
+    run(shard, &[&format!("FLUSH LOCAL TABLES {db}.t")]).await;
+    let interrupted = format!("SET STATEMENT max_statement_time = 0.005 FOR SELECT * FROM {db}.t");
+    let _ = shard.query_drop(interrupted).await;
+    run(c, &[statement]).await;
+    let show = ["slow", "later"].map(|name| format!("SHOW CREATE TRIGGER {db}.{name}"));
+    run(shard, &[&show[0], &show[1]]).await;
+}
+
+#[tokio::test]
+async fn schema_change_after_interrupted_trigger_parsing_keeps_the_triggers() {
+    let (mut c, db) = database().await;
+    let (mut shard, _) = with_undo_triggers(shared(), &mut c, &db).await;
+    assert_keeps_unparsed_triggers(&mut c, &mut shard, &db, "TRUNCATE TABLE t").await;
+    c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
+}
+
+#[tokio::test]
+async fn drop_trigger_after_interrupted_trigger_parsing_keeps_the_others() {
+    for is_in_catalog in [true, false] {
+        let (mut c, db) = database().await;
+        let mut shard = connect(shared().shard_port).await;
+        run(
+            &mut c,
+            &["CREATE TABLE t (id INT PRIMARY KEY, n INT) SHARD BY HASH (id)"],
+        )
+        .await;
+        let create =
+            format!("CREATE TRIGGER {db}.g BEFORE INSERT ON {db}.t FOR EACH ROW SET NEW.n = 1");
+        let creator = if is_in_catalog { &mut c } else { &mut shard };
+        run(creator, &[&create]).await;
+        assert_keeps_unparsed_triggers(&mut c, &mut shard, &db, "DROP TRIGGER IF EXISTS g").await;
+        c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
+    }
 }

@@ -3,6 +3,7 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as};
 use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::signal::Frozen;
 use crate::harness::wait::{DEADLINE, eventually, until_executing, within_deadline};
 use crate::query::gather::{WAITING, poll_number};
 use crate::schema_change::stored_objects::run;
@@ -10,45 +11,7 @@ use crate::security::logins::{PASSWORD, users};
 use crate::session::pipelines::counter;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error};
-use std::process::Command;
 use std::time::{Duration, Instant};
-
-/// A stopped process, which is resumed on drop.
-struct Frozen(String);
-
-impl Frozen {
-    fn of(cluster: &Cluster, shard: &str) -> Frozen {
-        let path = cluster.dir.join(format!("shards/{shard}/pid"));
-        let pid = std::fs::read_to_string(path).unwrap().trim().to_string();
-        signal("-STOP", &pid);
-        // On a busy machine some threads keep running briefly.
-        while !is_stopped(&pid) {
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        Frozen(pid)
-    }
-}
-
-/// Returns true if all threads of the process are stopped.
-fn is_stopped(pid: &str) -> bool {
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).unwrap();
-    let mut stats = threads
-        .flatten()
-        .map(|t| std::fs::read_to_string(t.path().join("stat")));
-    // A thread that has just exited has no stat file.
-    stats.all(|stat| stat.is_ok_and(|s| s.rsplit(") ").next().is_some_and(|s| s.starts_with('T'))))
-}
-
-impl Drop for Frozen {
-    fn drop(&mut self) {
-        signal("-CONT", &self.0);
-    }
-}
-
-fn signal(name: &str, pid: &str) {
-    let done = Command::new("kill").args([name, pid]).status().unwrap();
-    assert!(done.success());
-}
 
 struct Fixture {
     cluster: Cluster,
@@ -103,7 +66,7 @@ impl Fixture {
     }
 
     fn freeze(&self) -> Frozen {
-        Frozen::of(&self.cluster, "s2")
+        Frozen::server_in(&self.cluster.dir.join("shards/s2"))
     }
 
     /// Asserts that the healthy shard serves both an existing and a new session.

@@ -2,8 +2,9 @@
 
 use super::disk::Disk;
 use crate::harness::cluster::{cached_install_env, open_session};
+use crate::harness::management_account::{TRUST_CREATORS, grant};
+use crate::harness::signal::signal;
 use crate::harness::wait::eventually;
-use crate::operation::peers::signal;
 use mysql_async::{Conn, OptsBuilder};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -88,7 +89,8 @@ impl Host {
         let (user, password) = MANAGER;
         let accounts = format!(
             "SET sql_log_bin = 0;\nCREATE USER IF NOT EXISTS {user}@'%' IDENTIFIED BY '{password}';\n\
-             GRANT ALL ON *.* TO {user}@'%' WITH GRANT OPTION;\n"
+             {};\n",
+            grant(mysql, user)
         );
         std::fs::write(host.dir.join("init.sql"), accounts).unwrap();
         let data = host.data_dir();
@@ -111,7 +113,8 @@ impl Host {
                 let program = format!(
                     "{}/root/bin/mysqld --no-defaults {files} --innodb-redo-log-capacity=16M --mysqlx=OFF \
                      --gtid-mode=ON --enforce-gtid-consistency=ON --innodb-log-writer-threads=OFF \
-                     --plugin-load-add=semisync_source.so;semisync_replica.so;mysql_clone.so",
+                     --plugin-load-add=semisync_source.so;semisync_replica.so;mysql_clone.so \
+                     {TRUST_CREATORS}",
                     root.display()
                 );
                 (install, program)

@@ -4,6 +4,7 @@ use crate::harness::bare_server::BareServer;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::replica::Replica;
 use crate::harness::wait::eventually;
+use crate::operation::admin_api::get;
 use crate::operation::shardctl::{ctl_at, ctl_ok, json, refused};
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
@@ -127,6 +128,11 @@ async fn the_quickstart_restarts_after_a_switchover() {
     c.query_drop("INSERT INTO d.t VALUES (2)").await.unwrap();
     let ids: Vec<u32> = c.query("SELECT id FROM d.t ORDER BY id").await.unwrap();
     assert_eq!(ids, [1, 2]);
+
+    // The server that began as the primary is now the replica.
+    cluster.kill_shard("s1");
+    let is_named = async || get(cluster.admin, "/").contains("replica s1-1: unreachable");
+    eventually("the Overview names the replica", is_named).await;
     cluster.stop();
 }
 
@@ -148,5 +154,76 @@ async fn a_blocked_failover_is_explained_and_the_quickstart_starts_a_killed_serv
     eventually("the shard is protected again", is_ready).await;
     let text = ctl_ok(&cluster, &["shard", "set", "s1", "--failover", "external"]);
     assert!(text.contains("commits wait indefinitely"), "{text}");
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn status_names_the_client_that_blocks_a_replica() {
+    let cluster = Cluster::start("instance-status", 1, &["--replicas", "1"]);
+    let mut client = connect(cluster.port).await;
+    for statement in [
+        "CREATE DATABASE held",
+        "CREATE TABLE held.t (id INT PRIMARY KEY, n INT)",
+        "INSERT INTO held.t VALUES (1, 0)",
+    ] {
+        client.query_drop(statement).await.unwrap();
+    }
+    let address = listed(&cluster, "address").remove(1);
+    let port = address.rsplit(':').next().unwrap().parse().unwrap();
+    let locks = [
+        ("BEGIN; SELECT * FROM t LOCK IN SHARE MODE", "row lock"),
+        ("LOCK TABLES t READ", "table metadata lock"),
+        ("FLUSH TABLES WITH READ LOCK", "global read lock"),
+    ];
+    for (round, (statement, lock)) in locks.into_iter().enumerate() {
+        let mut holder = connect(port).await;
+        eventually("the replica catches up", async || {
+            holder.query_first("SELECT n FROM held.t").await.ok() == Some(Some(round))
+        })
+        .await;
+        holder
+            .query_drop(format!("USE held; {statement}"))
+            .await
+            .unwrap();
+        client
+            .query_drop("UPDATE held.t SET n = n + 1")
+            .await
+            .unwrap();
+        let named = format!("held by server thread {} ", holder.id());
+        eventually(lock, async || {
+            let applier = json(&cluster, &["instance", "status"])[1]["applier"].to_string();
+            applier.contains(lock) && applier.contains(&named)
+        })
+        .await;
+        holder.disconnect().await.unwrap();
+    }
+    for instance in json(&cluster, &["instance", "status"]).as_array().unwrap() {
+        assert!(
+            instance["values"]["history_list_length"].is_number(),
+            "{instance}"
+        );
+    }
+    let mut replica = connect(port).await;
+    let mut counter = async |name: &str| {
+        let sql = format!("SHOW GLOBAL STATUS LIKE '{name}'");
+        let row: Option<(String, u64)> = replica.query_first(sql).await.unwrap();
+        row.unwrap().1
+    };
+    eventually("a reading ends without an aborted connection", async || {
+        let aborted = counter("Aborted_clients").await;
+        let readings = counter("Com_show_processlist").await;
+        json(&cluster, &["instance", "status"]);
+        counter("Com_show_processlist").await > readings
+            && counter("Aborted_clients").await == aborted
+    })
+    .await;
+    client.query_drop("BEGIN").await.unwrap();
+    client
+        .query_drop("UPDATE held.t SET n = 4711")
+        .await
+        .unwrap();
+    let sessions = json(&cluster, &["session", "list"]).to_string();
+    assert!(sessions.contains("SET n = ?"), "{sessions}");
+    drop(client);
     cluster.stop();
 }

@@ -2,8 +2,9 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::servers_of;
+use crate::harness::signal::signal;
 use crate::harness::wait::{eventually, until_row_lock_waits};
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_at, ctl_ok, json};
 use crate::schema_change::partitions::partitions;
 use crate::schema_change::stored_objects::run;

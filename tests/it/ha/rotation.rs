@@ -4,6 +4,7 @@ use super::deployment::{Deployment, SHARDS};
 use super::hosts::{MANAGER, try_connect};
 use super::transfers::Transfers;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
+use crate::harness::management_account::grant;
 use crate::harness::wait::eventually;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
@@ -90,7 +91,7 @@ pub async fn rotate_everything(mysql: Option<&Path>) {
 
     std::fs::write(&token_file, format!("{old_token}\n{NEW_TOKEN}\n")).unwrap();
     on_primaries(&cluster, "CREATE USER successor IDENTIFIED BY 'old'").await;
-    on_primaries(&cluster, "GRANT ALL ON *.* TO successor WITH GRANT OPTION").await;
+    on_primaries(&cluster, &grant(mysql, "successor")).await;
     until_replicated(&cluster, "old").await;
     reconfigure(&cluster, "manager_user", MANAGER.0, "successor");
     reconfigure(&cluster, "manager_password", MANAGER.1, "old");

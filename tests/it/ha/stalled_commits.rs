@@ -2,6 +2,7 @@
 
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::replica::position;
+use crate::harness::signal::Frozen;
 use crate::harness::wait::{DEADLINE, eventually};
 use crate::operation::shardctl::json;
 use mysql_async::Conn;
@@ -32,13 +33,6 @@ async fn kill_does_not_complete_a_commit_that_no_replica_has() {
         .query_drop("INSERT INTO d.t VALUES (0)")
         .await
         .unwrap();
-    let pid = std::fs::read_to_string(cluster.dir.join("replicas/s1-2/pid")).unwrap();
-    let signal = |name: &str| {
-        let sent = std::process::Command::new("kill")
-            .args([name, pid.trim()])
-            .status();
-        assert!(sent.unwrap().success());
-    };
     let mut primary = connect(cluster.shard_port).await;
     // The proxy repeats its grants after CREATE DATABASE. A waiting GRANT blocks all statements.
     eventually("nothing else writes", async || {
@@ -53,10 +47,16 @@ async fn kill_does_not_complete_a_commit_that_no_replica_has() {
     let waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE '%VALUES (1)' \
         AND (STATE = 'Commit' OR STATE LIKE 'Waiting for semi-sync%')";
 
-    signal("-STOP");
+    let replica = Frozen::server_in(&cluster.dir.join("replicas/s1-2"));
     let kill = format!("KILL QUERY {}", writer.id());
     let write = tokio::spawn(async move { writer.query_drop("INSERT INTO d.t VALUES (1)").await });
-    eventually("the commit waits", async || number(waiting).await == 1).await;
+    let has_begun = async || write.is_finished() || number(waiting).await == 1;
+    eventually("the commit waits", has_begun).await;
+    assert!(
+        !write.is_finished(),
+        "the commit did not wait: {:?}",
+        write.await
+    );
     let declined = number(signals).await;
     client.query_drop(kill).await.unwrap();
     let has_arrived = async || write.is_finished() || number(signals).await > declined;
@@ -74,7 +74,7 @@ async fn kill_does_not_complete_a_commit_that_no_replica_has() {
     let is_settled = async || write.is_finished() || number(barrier).await > 0;
     eventually("the proxy has seen the response", is_settled).await;
     let has_responded = write.is_finished();
-    signal("-CONT");
+    drop(replica);
     assert_eq!(visible, 1);
     let result = write.await.unwrap();
     assert!(!has_responded, "no replica had the commit: {result:?}");

@@ -58,6 +58,15 @@ impl Cluster {
         cluster
     }
 
+    /// Starts another proxy of a cluster that was started with `--meta`.
+    pub fn join(&self, name: &str, more: &[&str]) -> Cluster {
+        let dir = TestDir::new(name);
+        // Tests look up the servers in the directory of either proxy.
+        std::os::unix::fs::symlink(self.dir.join("shards"), dir.join("shards")).unwrap();
+        let join = ["--join", self.dir.to_str().unwrap()];
+        Self::start_in(dir, 2, &[&join[..], more].concat())
+    }
+
     /// Changes a cluster setting.
     pub fn set(&self, name: &str, value: &str) {
         let out = Command::new(crate::harness::binaries::shardctl())
@@ -98,7 +107,7 @@ impl Cluster {
             ])
             .args(["--server-ports-from", &free_block().to_string()])
             // Many servers run at once, and none needs a production-sized redo log.
-            .args(["--shard-option", "innodb-log-file-size=16M"])
+            .args(["--shard-option", "loose-innodb-log-file-size=16M"])
             // Samples would add connections and queries, at random, to those that tests count on the servers.
             .args(["--samples-per-second", "0"])
             .args(more)
@@ -151,7 +160,8 @@ impl Cluster {
         drop(self.end());
     }
 
-    fn end(self) -> TestDir {
+    /// Stops the quickstart, waits for it to exit, and returns its directory.
+    pub fn end(self) -> TestDir {
         drop(self.process);
         self.dir
     }
@@ -198,10 +208,7 @@ fn start_shared() -> [Cluster; 2] {
     first.set("lease_ms", "60000");
     // A lookup that times out falls back to a plan with more shards and locks than tests expect.
     first.set("pool.probe_wait_ms", "10000");
-    let dir = TestDir::new("shared-proxy");
-    // Tests look up the servers in the directory of either proxy.
-    std::os::unix::fs::symlink(first.dir.join("shards"), dir.join("shards")).unwrap();
-    let second = Cluster::start_in(dir, 2, &["--join", first.dir.to_str().unwrap(), tls]);
+    let second = first.join("shared-proxy", &[tls]);
     [first, second]
 }
 

@@ -3,8 +3,9 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
+use crate::harness::signal::signal;
 use crate::harness::wait::{DEADLINE, eventually, until_row_lock_waits};
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::atomic::{AtomicU32, Ordering};

@@ -4,8 +4,8 @@
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
 use crate::distributed_txn::atomic::testbed::{FAST_RECOVERY, Testbed, log_in};
 use crate::harness::cluster::{error_of, is_gather_forced};
+use crate::harness::signal::signal;
 use crate::harness::wait::DEADLINE;
-use crate::operation::peers::signal;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

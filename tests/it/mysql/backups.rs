@@ -1,6 +1,6 @@
 //! Backups and restores of MySQL shards.
 
-use super::{MySql, json};
+use super::{MySql, installation, json, shard};
 use crate::backups::fixture::{Standalone, assert_replay_is_not_annotated, assert_restores};
 use crate::backups::point_in_time::restore_repeatedly;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
@@ -12,7 +12,7 @@ use crate::harness::tier::count;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 const OPTIONS: [&str; 5] = [
@@ -22,10 +22,6 @@ const OPTIONS: [&str; 5] = [
     "--plugin-load-add=mysql_clone.so",
     "--skip-replica-start",
 ];
-
-fn installation() -> PathBuf {
-    PathBuf::from(std::env::var_os("SHARDWRIGHT_MYSQL").unwrap())
-}
 
 async fn two_servers(dir: &Path) -> [MySql; 2] {
     [
@@ -75,7 +71,7 @@ async fn documents(server: &MySql) -> Vec<String> {
 async fn dump_and_binlog_restore_every_kind_of_object() {
     let dir = TestDir::new("mysql-backup");
     let servers = two_servers(&dir).await;
-    let source = Standalone::start(&servers.each_ref().map(|server| server.port), &[]);
+    let source = Standalone::on(&servers.each_ref().map(shard), &[]);
     store_documents(&servers[0]).await;
     let stored = documents(&servers[0]).await;
     let (location, rows) = source.back_up("logical").await;
@@ -86,12 +82,7 @@ async fn dump_and_binlog_restore_every_kind_of_object() {
     let (code, refusal) = source.try_ctl(&["backup", "create", "--to", &elsewhere]);
     drop((source.proxy, servers));
     let targets = two_servers(&dir).await;
-    assert_restores(
-        &location,
-        &targets.each_ref().map(|server| server.port),
-        &rows,
-    )
-    .await;
+    assert_restores(&location, &targets.each_ref().map(shard), &rows).await;
     assert_eq!(documents(&targets[0]).await, stored);
     assert!(
         code == 1 && refusal.contains("column j of `documents`.`js`"),
@@ -113,9 +104,8 @@ async fn clone_is_extracted_and_rolled_forward() {
         installation().display(),
         dir.display()
     );
-    let ports = servers.each_ref().map(|server| server.port);
-    let source = Standalone::start(
-        &ports,
+    let source = Standalone::on(
+        &servers.each_ref().map(shard),
         &[("SHARDWRIGHT_BACKUP__PHYSICAL_COMMAND", &command)],
     );
     let (location, rows) = source.back_up("physical").await;
@@ -141,12 +131,7 @@ async fn clone_is_extracted_and_rolled_forward() {
         );
         MySql::run(data, free_port(), &OPTIONS)
     });
-    assert_restores(
-        &location,
-        &targets.each_ref().map(|server| server.port),
-        &rows,
-    )
-    .await;
+    assert_restores(&location, &targets.each_ref().map(shard), &rows).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

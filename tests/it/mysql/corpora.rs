@@ -9,6 +9,7 @@ use crate::query::compare::Pair;
 use crate::query::corpus::Corpus;
 use crate::query::corpus::checker::assert_none;
 use crate::query::staged_subqueries;
+use crate::security::{column_grants, passwords};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::cell::RefCell;
@@ -118,5 +119,7 @@ async fn shards_with_replicas_match_a_single_server() {
         let mut ours = proxies[0].connect().await;
         check_tables_that_are_read_twice(&mut ours, &mut reference.connect().await).await;
     }
+    passwords::check_with_mysql(proxies[0].connect().await, reference.connect().await).await;
+    column_grants::compare([proxies[1].connect().await, reference.connect().await]).await;
     assert_eq!(cluster.repair().await, 0, "a replica had to be rebuilt");
 }

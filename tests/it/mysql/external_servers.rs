@@ -2,6 +2,7 @@
 //! external server takes writes.
 
 mod application;
+mod same_kind;
 
 use super::{MySql, shard};
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
@@ -15,6 +16,8 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
+
+const GTIDS: [&str; 2] = ["--gtid-mode=ON", "--enforce-gtid-consistency"];
 
 const RULES: [[&str; 3]; 5] = [
     ["--rule", "shop.account", "HASH (id)"],
@@ -32,6 +35,8 @@ struct Fixture {
     proxy: Conn,
     external: Conn,
     external_port: u16,
+    /// The port of the shard that stores the external server's checkpoints.
+    first_shard_port: u16,
     /// The `--collation` mapping: the external server's NO PAD collation and its replacement on the shards.
     collations: &'static str,
 }
@@ -170,7 +175,7 @@ impl Fixture {
         self.ctl_ok(&["table", "import", "shop.odd", "SINGLE ON old"]);
         let plan = ["reshard", "plan", "--rule", "shop.odd", "SINGLE ON s1"];
         let of_both = [
-            "the trigger stamp",
+            "the trigger shop.stamp",
             "shop.odd.p is of type point",
             "--collation utf8mb4_",
         ];
@@ -188,15 +193,13 @@ impl Fixture {
     /// Moves the tables from the external server to the shards. Returns the resharding job id.
     async fn move_to_shards(&mut self) -> String {
         let before = kinds(&mut self.external).await;
-        let writers = Writers::start(self.external_port).await;
+        let writers = Writers::start(self.external_port, "root", "").await;
         let start = [
             "reshard",
             "start",
             "--no-wait",
             "--collation",
             self.collations,
-            "--pause-ms-max",
-            "8000",
         ];
         let notes = self.ctl_ok(&[&start, RULES.as_flattened()].concat());
         assert!(
@@ -253,13 +256,8 @@ impl Fixture {
         let waits = "SELECT ID FROM information_schema.PROCESSLIST \
                      WHERE INFO LIKE 'REPLACE INTO shardwright_sys.reshard%there%'";
         let until = Instant::now() + TIMEOUT;
-        while self
-            .external
-            .query_first::<u64, _>(waits)
-            .await
-            .unwrap()
-            .is_none()
-        {
+        let mut shard = connect(self.first_shard_port).await;
+        while shard.query_first::<u64, _>(waits).await.unwrap().is_none() {
             assert!(
                 Instant::now() < until,
                 "no cutover attempt reached its last statement"
@@ -291,7 +289,7 @@ impl Fixture {
         self.wait_for_error("shop.kinds differ in the row (`id` = 200")
             .await;
         let mut values = kinds(&mut self.proxy).await;
-        let mut blocker = connect(self.external_port).await;
+        let mut blocker = connect(self.first_shard_port).await;
         let lock_checkpoint =
             "SELECT * FROM shardwright_sys.reshard WHERE direction = 'there' FOR UPDATE";
         let committed = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
@@ -330,16 +328,11 @@ impl Fixture {
         ];
         self.refused(&start, &["--to-external"]);
         self.ctl_ok(&[&start[..], &["--to-external"]].concat());
-        // The table appears on the external server shortly after the cutover.
-        let until = Instant::now() + TIMEOUT;
-        while let Err(e) = self
-            .external
-            .query_drop("INSERT INTO away.t (j) VALUES ('[5]')")
-            .await
-        {
-            assert!(Instant::now() < until, "{e}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        run(
+            &mut self.external,
+            &["INSERT INTO away.t (j) VALUES ('[5]')"],
+        )
+        .await;
         let rows: Vec<String> = self
             .external
             .query("SELECT j FROM away.t ORDER BY id")
@@ -368,7 +361,7 @@ impl Fixture {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn external_mysql_server_with_a_mariadb_cluster() {
     let dir = TestDir::new("mysql-external");
-    let external = MySql::start(&dir, &[]).await;
+    let external = MySql::start(&dir, &GTIDS).await;
     let cluster = Cluster::start("has-external", 2, &[]);
     let mut setup = Fixture {
         admin: cluster.admin,
@@ -376,11 +369,12 @@ async fn external_mysql_server_with_a_mariadb_cluster() {
         proxy: connect(cluster.port).await,
         external: connect(external.port).await,
         external_port: external.port,
+        first_shard_port: cluster.shard_port,
         collations: "utf8mb4_0900_ai_ci=utf8mb4_unicode_520_ci",
     };
     setup.add_external(&[]).await;
     setup.check_external_is_isolated().await;
-    let advice = setup.ctl_ok(&["advise", "shop"]);
+    let advice = setup.ctl_ok(&["advise", "shop", "--tables", "account"]);
     let has_all = [
         "FOR shop.account HASH (id)",
         "FOR shop.nick ",
@@ -394,6 +388,7 @@ async fn external_mysql_server_with_a_mariadb_cluster() {
     let job = setup.move_to_shards().await;
 
     let cluster = cluster.restart(2, &[]);
+    setup.first_shard_port = cluster.shard_port;
     (setup.admin, setup.proxy) = (cluster.admin, connect(cluster.port).await);
     run(&mut setup.proxy, &["SET NAMES utf8mb4", "USE shop"]).await;
     let version: String = setup
@@ -437,6 +432,7 @@ async fn external_mariadb_server_with_a_mysql_cluster() {
         proxy: connect_as(proxy.port, "sha2", PASSWORD).await,
         external: connect(outside.shard_port).await,
         external_port: outside.shard_port,
+        first_shard_port: servers[0].port,
         collations: "utf8mb4_general_nopad_ci=utf8mb4_general_ci",
     };
     // The quickstart that started the server has claimed it, hence `--force`.

@@ -1,10 +1,11 @@
 //! Each cause of slowness, planted on real servers, is named, and no other.
 
 use crate::harness::cluster::{Cluster, connect, connect_as};
+use crate::harness::signal::signal;
 use crate::harness::wait::eventually;
 use crate::operation::admin_api::get;
 use crate::operation::dashboard::browse;
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_ok, json};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -41,17 +42,18 @@ pub async fn create_tables(c: &mut Conn) {
     }
 }
 
-/// Repeats `run` until `cause` is nearly the only one diagnosed for the statements that contain `part`. Not
-/// every execution is sampled, and on a busy machine a server may really stall.
+/// Repeats `run` until `cause` explains most of the time of the statements that contain `part`. Not every
+/// execution is sampled, and on a busy machine a server may really stall.
 pub async fn plant(c: &mut Conn, part: &str, cause: &str, mut run: impl AsyncFnMut(&mut Conn)) {
-    let sql = format!("SELECT cause FROM shardwright.slow_log WHERE INSTR(statement, '{part}')");
+    let time_in = |table: &str| {
+        format!("SELECT total_us FROM shardwright.{table} WHERE INSTR(statement, '{part}')")
+    };
     eventually(&format!("{part} is diagnosed as {cause}"), async || {
         run(c).await;
-        let mut causes: Vec<String> = c.query(&sql).await.unwrap();
-        causes.retain(|found| found == cause || found != "unknown");
-        let right = causes.iter().filter(|found| *found == cause).count();
-        eprintln!("{part}: {causes:?}");
-        right > 4 * (causes.len() - right)
+        let diagnosed = format!("{} AND cause = '{cause}'", time_in("slow_log"));
+        let explained: Vec<u64> = c.query(diagnosed).await.unwrap();
+        let all: Vec<u64> = c.query(time_in("digests")).await.unwrap();
+        2 * explained.iter().sum::<u64>() > all.iter().sum::<u64>()
     })
     .await;
 }

@@ -2,10 +2,11 @@
 
 use crate::harness::cluster::{connect, connect_as};
 use crate::harness::configured::ProxyProcess;
+use crate::harness::signal::signal;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
 use crate::operation::admin_api::get;
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::json;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

@@ -9,10 +9,10 @@ use crate::harness::cluster::{
 };
 use crate::harness::configured::{ProxyProcess, servers_of};
 use crate::harness::ports::{free_block, free_port};
+use crate::harness::signal::signal;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
 use crate::operation::admin_api::get;
-use crate::operation::peers::signal;
 use crate::operation::shardctl::ctl_at;
 use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};

@@ -2,6 +2,7 @@
 //! load, even all at once.
 
 use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::harness::signal::signal;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
 use mysql_async::prelude::Queryable;
@@ -17,14 +18,6 @@ fn pid(cluster: &Cluster, node: u16) -> i32 {
         .trim()
         .parse()
         .unwrap()
-}
-
-fn signal(name: &str, pid: i32) {
-    let done = std::process::Command::new("kill")
-        .args([name, &pid.to_string()])
-        .status()
-        .unwrap();
-    assert!(done.success());
 }
 
 /// Runs point writes and reads on one connection until `stop` is set. Any error fails the test.

@@ -353,6 +353,40 @@ fn page(port: u16, path: &str) -> String {
 }
 
 #[tokio::test]
+async fn activity_names_the_holder_of_a_past_row_lock_without_literals() {
+    let cluster = &observed();
+    cluster.set("slow_log.samples_per_second_max", "10");
+    let mut holder = table(cluster, "active").await;
+    for sql in ["BEGIN", "UPDATE t AS holding SET v = 47114711 WHERE id = 1"] {
+        holder.query_drop(sql).await.unwrap();
+    }
+    let mut waiter = connect(cluster.port).await;
+    let waiting = waiter.query_drop("UPDATE active.t AS held_up SET v = 47114711 WHERE id = 1");
+    let port = cluster.admin;
+    let release = async {
+        let is_sampled = move || {
+            api(port, "/v1/history/activity?wait=row+lock")
+                .to_string()
+                .contains("holding")
+        };
+        tokio::task::spawn_blocking(move || until("the blocker is sampled", is_sampled))
+            .await
+            .unwrap();
+        holder.query_drop("ROLLBACK").await.unwrap();
+    };
+    tokio::join!(waiting, release).0.unwrap();
+    let id = digest(port, "held_up").unwrap()["id"].take();
+    let path = format!("/activity?digest={}", id.as_str().unwrap());
+    let shown = page(port, &path);
+    assert!(shown.contains("idle after UPDATE t AS holding"), "{shown}");
+    assert!(!shown.contains("47114711"), "{shown}");
+    assert!(!page(port, &format!("{path}&user=nobody")).contains("AS holding"));
+    let stacked = page(port, &format!("{path}&by=digest"));
+    assert!(stacked.contains(r#"class="line0">UPDATE"#), "{stacked}");
+    assert!(stacked.contains(r#"class="line1">others<"#), "{stacked}");
+}
+
+#[tokio::test]
 async fn dashboard_pages_load_and_escape_statement_text() {
     let cluster = &observed();
     let mut c = table(cluster, "paged").await;

@@ -1,9 +1,10 @@
 //! Configuration keys that change without a restart: through cluster settings, and through SIGHUP.
 
 use crate::harness::cluster::{Cluster, connect, connect_as};
+use crate::harness::signal::signal;
 use crate::harness::wait::eventually;
 use crate::operation::admin_api::get;
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_ok, json, refused};
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;

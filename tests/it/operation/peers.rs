@@ -3,6 +3,7 @@
 use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::{Netns, ProxyProcess, servers_of, verifiers};
+use crate::harness::signal::signal;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::{
     DEADLINE, eventually, processlist, until_disconnected, until_executing, within_deadline,
@@ -87,12 +88,6 @@ impl MultiProxy {
     pub fn admin_token_file(&self) -> String {
         self.first.dir.join("token").display().to_string()
     }
-}
-
-pub fn signal(name: &str, pid: i32) {
-    let args = [name.to_string(), pid.to_string()];
-    let done = std::process::Command::new("kill").args(args).status();
-    assert!(done.unwrap().success());
 }
 
 /// Returns one column of a result, with NULL as the empty string.

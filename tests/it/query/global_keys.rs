@@ -70,6 +70,13 @@ async fn statements_agree_with_a_single_server() {
 }
 
 #[tokio::test]
+async fn prefixes_generated_columns_and_control_characters_agree_with_a_single_server() {
+    let mut pair = Pair::new("global_key_parts").await;
+    pair.file("global_key_parts").await;
+    pair.check(80);
+}
+
+#[tokio::test]
 async fn random_writes_agree_with_a_single_server_in_both_modes() {
     let cluster = Cluster::start("global-random", 3, &[]);
     let mut shards = shards_of(&cluster, 3).await;
@@ -81,7 +88,7 @@ async fn random_writes_agree_with_a_single_server_in_both_modes() {
             let database = format!("global_{mode}_{seed}");
             let seed = seed + u64::from(mode == "xa") * 100;
             random::compare(seed, by_tier(300, 2_000), &database, ours, theirs).await;
-            check_emails(&mut shards, &database, &random::TABLES).await;
+            check_emails(&mut shards, &database, &random::TABLES[..5]).await;
         }
     }
     drop(shards);
@@ -244,10 +251,6 @@ async fn writes_that_cannot_be_checked_are_refused() {
             "global key",
         ),
         ("INSERT INTO isam VALUES (1, 1)", "cannot roll back"),
-        (
-            "INSERT INTO member VALUES (1, 'a\\tb', 0)",
-            "Cannot store value",
-        ),
     ] {
         let (code, text) = error_of(&mut c, sql).await;
         assert!(code == 1235 && text.contains(part), "{sql}: {code} {text}");

@@ -2,8 +2,9 @@
 
 use crate::harness::cluster::{connect, connect_as, error_of};
 use crate::harness::configured::ProxyProcess;
+use crate::harness::signal::signal;
 use crate::harness::wait::{eventually, within_deadline};
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_ok, json};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;

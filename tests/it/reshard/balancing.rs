@@ -93,3 +93,46 @@ async fn large_partitions_are_found_and_moved() {
     assert_eq!(counts(&cluster, 2, "m.t").await, [4_000, 2_002]);
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_advised_move_of_a_hot_key_runs() {
+    let cluster = Cluster::start("reshard-hot-key", 2, &[]);
+    cluster.set("slow_log.samples_per_second_max", "10");
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["CREATE DATABASE m", "USE m"]).await;
+    let range = "RANGE (k) (PARTITION a VALUES LESS THAN (MAXVALUE) ON s1)";
+    for (kind, rule) in [
+        ("INT", "HASH (k) ON (s1)"),
+        ("BINARY(4)", "HASH (k) ON (s1)"),
+        ("INT", range),
+        ("VARCHAR(9)", "LIST (k) (PARTITION a DEFAULT ON s1)"),
+    ] {
+        let create =
+            format!("CREATE TABLE t (k {kind}, n INT, PRIMARY KEY (k, n)) SHARD BY {rule}");
+        run(&mut c, &[create.as_str(), "BEGIN"]).await;
+        for n in 0..120 {
+            let key = if n % 10 == 0 { n } else { 4711 };
+            c.exec_drop("INSERT INTO t VALUES (?, ?)", (key.to_string(), n))
+                .await
+                .unwrap();
+            c.query_drop(format!("SELECT n FROM t WHERE k = '{n}'"))
+                .await
+                .unwrap();
+        }
+        run(&mut c, &["COMMIT"]).await;
+        let advice = json(&cluster, &["reshard", "advise"]);
+        let hot = &advice[0]["hot_keys"][0];
+        assert!(
+            hot["statements_percent"] == 90 && hot["access"] == "writes",
+            "{advice}"
+        );
+        let command = hot["command"].as_str().unwrap();
+        ctl_ok(&cluster, &Vec::from_iter(command.split(' ').skip(1)));
+        assert_eq!(counts(&cluster, 2, "m.t").await, [12, 108], "{command}");
+        finish(&cluster);
+        let text = ctl_ok(&cluster, &["reshard", "advise"]);
+        assert!(!text.contains("hot key"), "{text}");
+        run(&mut c, &["DROP TABLE t"]).await;
+    }
+    cluster.stop();
+}

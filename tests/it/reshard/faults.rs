@@ -5,7 +5,7 @@ use super::{LONG_PAUSE, finish, jobs, run, wait};
 use crate::fault::shard_crash::ShardProcess;
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::configured::servers_of;
-use crate::operation::peers::signal;
+use crate::harness::signal::signal;
 use crate::operation::shardctl::{ctl_at, ctl_ok};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;

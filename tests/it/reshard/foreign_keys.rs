@@ -329,3 +329,33 @@ async fn declared_keys_change_at_the_cutover_and_return_with_a_rollback() {
     }
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn plan_warns_of_keys_that_mode_compensating_will_restrict() {
+    let cluster = Cluster::start("reshard-restricted-keys", 2, &[]);
+    cluster.set("transaction_mode", "compensating");
+    let mut c = connect(cluster.port).await;
+    let schema = [
+        "CREATE DATABASE r",
+        "USE r",
+        "CREATE TABLE orders (id INT PRIMARY KEY, owner INT NOT NULL)",
+        "CREATE TABLE line (id INT PRIMARY KEY, parent INT, n INT, owner INT NOT NULL, UNIQUE (owner, n), \
+         FOREIGN KEY (parent) REFERENCES orders (id) ON DELETE CASCADE ON UPDATE CASCADE)",
+    ];
+    run(&mut c, &schema).await;
+    let plan = |orders: &str, line: &str| {
+        let args = [
+            "reshard", "plan", "--rule", "r.orders", orders, "--rule", "r.line", line,
+        ];
+        ctl_ok(&cluster, &args)
+    };
+    let warning = "only on the first shard";
+    let text = plan("HASH (id)", "HASH (parent)");
+    assert!(!text.contains(warning), "{text}");
+    let text = plan(
+        "HASH (owner)",
+        "HASH (owner) FOREIGN KEY (parent) COLOCATED",
+    );
+    assert!(text.contains(&format!("r.line {warning}")), "{text}");
+    cluster.stop();
+}

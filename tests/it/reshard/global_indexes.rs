@@ -264,3 +264,35 @@ async fn direct_writes_are_found_and_repaired() {
     assert_eq!(rows, Some(6));
     cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resharding_takes_control_characters_prefixes_and_generated_columns() {
+    let cluster = Cluster::start("reshard-key-parts", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    let setup = [
+        "CREATE DATABASE g COLLATE utf8mb4_unicode_ci",
+        "USE g",
+        "CREATE TABLE u (name VARCHAR(20) PRIMARY KEY, url TEXT, n INT, half INT AS (n DIV 2) VIRTUAL, \
+         UNIQUE KEY uq_url (url(6)), UNIQUE KEY uq_half (half))",
+        "INSERT INTO u (name, url, n) SELECT CONCAT(seq, CHAR(seq % 32 USING utf8mb4)), \
+         IF(seq % 9, CONCAT(seq, '\\tpage'), NULL), 2 * seq FROM seq_1_to_4500",
+    ];
+    run(&mut c, &setup).await;
+    start(&cluster, &["--rule", "g.u", "HASH (name)"]);
+    assert_eq!(states(&cluster), ["uq_half:public", "uq_url:public"]);
+    let entries = counts(&cluster, 2, &index_table(&cluster, "uq_url")).await;
+    assert_eq!(entries.iter().sum::<u64>(), 4_000);
+    for n in 1..=8 {
+        let insert = "INSERT INTO u (name, url, n) VALUES";
+        assert_duplicate(&mut c, &format!("{insert} ('{n}', NULL, NULL)"), "PRIMARY").await;
+        assert_duplicate(
+            &mut c,
+            &format!("{insert} ('x{n}', '1000\\tPost', NULL)"),
+            "uq_url",
+        )
+        .await;
+        assert_duplicate(&mut c, &format!("{insert} ('x{n}', NULL, 15)"), "uq_half").await;
+    }
+    ctl_ok(&cluster, &["index", "verify", "g.u"]);
+    cluster.stop();
+}

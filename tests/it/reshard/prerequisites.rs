@@ -58,7 +58,7 @@ async fn settings_privileges_and_retention_are_listed_at_once() {
         "GRANT ALTER ON `m`.*",
         "GRANT ALTER ON `shardwright_move`.*",
         "binlog_row_image is MINIMAL on s2",
-        "s2 retains its binary log for 10 minutes",
+        "s2 retains its binary log for 10 min",
     ] {
         assert!(code == 1 && text.contains(problem), "{problem}: {text}");
     }

@@ -1,7 +1,7 @@
 //! `shardctl advise` writes a rules file, and `shardctl reshard` applies it.
 
 use super::{counts, finish, jobs, run, start};
-use crate::harness::cluster::{Cluster, connect, error_of};
+use crate::harness::cluster::{Cluster, connect, error_of, shared};
 use crate::harness::temp_dir::secret_file;
 use crate::operation::shardctl::{ctl_at, ctl_cluster, ctl_ok, json};
 use mysql_async::Conn;
@@ -125,7 +125,8 @@ async fn advice_for_an_adopted_database_is_applied_unchanged() {
     ctl_ok(&cluster, &["shard", "disable", "old"]);
     run(&mut c, &[WEALTH]).await;
 
-    let advice = ctl_ok(&cluster, &["advise", "bank"]);
+    let tables = "customers,accounts,payments,journal";
+    let advice = ctl_ok(&cluster, &["advise", "bank", "--tables", tables]);
     let expected = [
         "Obstacles: none",
         "customers.uq_email (email)",
@@ -172,15 +173,15 @@ async fn all_obstacles_are_listed_at_once() {
         "CREATE TABLE inexact (id INT PRIMARY KEY, k DOUBLE)",
         "CREATE TABLE keyless (id INT)",
         "CREATE TABLE keyless2 (id INT)",
-        "CREATE TABLE prefixed (id INT PRIMARY KEY, a TEXT, b TEXT, UNIQUE ka (a(9)), UNIQUE kb (b(9)))",
-        "CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES prefixed (id))",
+        "CREATE TABLE floating (id INT PRIMARY KEY, a FLOAT, b FLOAT, UNIQUE ka (a), UNIQUE kb (b))",
+        "CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES floating (id))",
         "CREATE TRIGGER logs AFTER INSERT ON child FOR EACH ROW DELETE FROM inexact",
         "CREATE PROCEDURE purge_all() DELETE FROM child",
     ];
     database("obstructed", &schema).await;
     let cluster = ctl_cluster();
     let by_id =
-        ["keyless", "keyless2", "prefixed", "child", "later"].map(|t| format!("{t} HASH (id)"));
+        ["keyless", "keyless2", "floating", "child", "later"].map(|t| format!("{t} HASH (id)"));
     let others = ["inexact HASH (k)", "nowhere SINGLE ON s9"].map(String::from);
     let rules = by_id
         .iter()
@@ -191,8 +192,8 @@ async fn all_obstacles_are_listed_at_once() {
         "obstructed.inexact: ",
         "obstructed.keyless: ",
         "obstructed.keyless2: ",
-        "a(9)",
-        "b(9)",
+        "unique key ka",
+        "unique key kb",
         "NOT ENFORCED",
         "trigger logs",
         "purge_all",
@@ -254,7 +255,10 @@ async fn advice_uses_the_recorded_statements_and_samples_foreign_keys() {
         &["SELECT COUNT(*) FROM referrals WHERE tenant_id IN (1, 2)"],
     )
     .await;
-    let advice = json(ctl_cluster(), &["advise", "tenants"]);
+    let advice = json(
+        ctl_cluster(),
+        &["advise", "tenants", "--tables", "orders,items"],
+    );
     let text = advice["rules_file"].as_str().unwrap();
     let expected = [
         "tenants.items HASH (tenant_id) FOREIGN KEY (o) COLOCATED;",
@@ -269,4 +273,163 @@ async fn advice_uses_the_recorded_statements_and_samples_foreign_keys() {
     let file = rules_file(ctl_cluster(), "tenants", own);
     let advice = json(ctl_cluster(), &["advise", "tenants", "--rules", &file]);
     assert_eq!(advice["workload"]["busiest"][0]["count"], 6, "{advice:#}");
+}
+
+#[tokio::test]
+async fn advice_needs_evidence_and_finds_it_in_a_query_log() {
+    let schema = [
+        "CREATE TABLE counters (id INT PRIMARY KEY, n INT)",
+        "CREATE TABLE events (id INT PRIMARY KEY, device_id INT NOT NULL)",
+    ];
+    database("logged", &schema).await;
+    let cluster = ctl_cluster();
+    let refusal = |args: &[&str]| {
+        let (code, text) = ctl_at(cluster.admin, &[&["advise", "logged"], args].concat());
+        assert_eq!(code, 1, "{text}");
+        text
+    };
+    assert_has_all(&refusal(&[]), &["--tables", "--log"]);
+    assert_has_all(&refusal(&["--tables", "a,events,b"]), &["no table a, b"]);
+
+    let line = |sql: &str| format!("2026-10-01T10:00:00.000000Z\t    8 Query\t{sql}\n");
+    let idle = secret_file(&cluster.dir, "idle.log", &line("SELECT 1"));
+    assert_has_all(&refusal(&["--log", &idle]), &["no statement that uses"]);
+    let short = secret_file(&cluster.dir, "short.log", &line("SELECT * FROM events"));
+    let text = refusal(&["--log", &short]);
+    assert_has_all(&text, &["--tables", "too few writes"]);
+    assert!(!text.contains("--log"), "{text}");
+    let mut log = String::new();
+    for n in 0..100 {
+        log += &line(&format!("INSERT INTO events VALUES ({n}, 7)"));
+        log += &line(&format!("SELECT * FROM events WHERE device_id = {n}"));
+        log += &line("UPDATE counters SET n = n + 1 WHERE id = 1");
+    }
+    let log = secret_file(&cluster.dir, "busy.log", &log);
+    let expected = [
+        "logged.events HASH (device_id);",
+        "logged.counters SINGLE",
+        "of 300 recorded statements",
+    ];
+    assert_has_all(
+        &ctl_ok(cluster, &["advise", "logged", "--log", &log]),
+        &expected,
+    );
+}
+
+#[tokio::test]
+async fn advice_follows_a_nullable_tenant_key_only_if_it_has_values() {
+    let schema = [
+        "CREATE TABLE filled (id INT PRIMARY KEY, tenant_id INT)",
+        "CREATE TABLE unused (id INT PRIMARY KEY, tenant_id INT)",
+        "INSERT INTO filled SELECT seq, NULLIF(seq % 20, 0) FROM seq_1_to_600",
+        "INSERT INTO unused SELECT seq, IF(seq < 20, seq, NULL) FROM seq_1_to_600",
+    ];
+    database("nullable_tenant", &schema).await;
+    let advice = ctl_ok(
+        ctl_cluster(),
+        &["advise", "nullable_tenant", "--tables", "filled,unused"],
+    );
+    assert_has_all(&advice, &["filled HASH (tenant_id);", "unused HASH (id);"]);
+}
+
+#[tokio::test]
+async fn advice_keeps_order_items_with_their_orders() {
+    let schema = [
+        "CREATE TABLE orders (id INT PRIMARY KEY)",
+        "CREATE TABLE products (id INT PRIMARY KEY)",
+        "CREATE TABLE items (order_id INT, product_id INT, PRIMARY KEY (order_id, product_id), \
+         FOREIGN KEY (order_id) REFERENCES orders (id) ON DELETE CASCADE, \
+         FOREIGN KEY (product_id) REFERENCES products (id))",
+    ];
+    database("owned_items", &schema).await;
+    let cluster = ctl_cluster();
+    let line =
+        "2026-10-01T10:00:00.000000Z\t    8 Query\tSELECT * FROM items WHERE product_id = 1\n";
+    let log = secret_file(&cluster.dir, "owned_items.log", line);
+    let advise = [
+        "advise",
+        "owned_items",
+        "--tables",
+        "orders,items",
+        "--log",
+        &log,
+        "--drop-cascades",
+    ];
+    let expected = ["items HASH (order_id) WITH orders", "products SINGLE"];
+    assert_has_all(&ctl_ok(cluster, &advise), &expected);
+}
+
+#[tokio::test]
+async fn a_chained_cascade_is_an_obstacle_only_in_a_cycle() {
+    let schema = [
+        "CREATE TABLE a (id INT PRIMARY KEY)",
+        "CREATE TABLE b (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)",
+        "CREATE TABLE c (id INT PRIMARY KEY, b_id INT, \
+         CONSTRAINT of_b FOREIGN KEY (b_id) REFERENCES b (id) ON DELETE SET NULL)",
+        "CREATE TABLE tree (id INT PRIMARY KEY, up INT, \
+         CONSTRAINT of_tree FOREIGN KEY (up) REFERENCES tree (id) ON DELETE CASCADE)",
+    ];
+    database("chained_keys", &schema).await;
+    let cluster = ctl_cluster();
+    let rules = "CREATE SHARDING RULE FOR chained_keys.a HASH (id);
+        CREATE SHARDING RULE FOR chained_keys.b HASH (id) WITH a;
+        CREATE SHARDING RULE FOR chained_keys.tree HASH (id) FOREIGN KEY (up) NOT ENFORCED WITHOUT CASCADE;
+        CREATE SHARDING RULE FOR chained_keys.c HASH (id) FOREIGN KEY (b_id) NOT ENFORCED WITHOUT CASCADE;";
+    let file = rules_file(cluster, "chained_keys", rules);
+    let advice = json(cluster, &["advise", "chained_keys", "--rules", &file]);
+    let obstacles = advice["obstacles"].to_string();
+    assert_has_all(
+        &obstacles,
+        &["of_tree", "cycle of cascades", "make it RESTRICT"],
+    );
+    assert!(!obstacles.contains("referential action"), "{obstacles}");
+}
+
+#[tokio::test]
+async fn advice_drops_a_cascade_only_with_consent() {
+    let schema = [
+        "CREATE TABLE posts (id INT PRIMARY KEY)",
+        "CREATE TABLE readers (id INT PRIMARY KEY)",
+        "CREATE TABLE likes (post_id INT, reader_id INT, PRIMARY KEY (post_id, reader_id), \
+         FOREIGN KEY (post_id) REFERENCES posts (id) ON DELETE CASCADE, \
+         FOREIGN KEY (reader_id) REFERENCES readers (id) ON DELETE CASCADE)",
+    ];
+    database("consent", &schema).await;
+    let cluster = ctl_cluster();
+    let tables = "posts,readers,likes";
+    let plan = |rules: &str| {
+        let file = rules_file(cluster, "consent", rules);
+        ctl_at(
+            cluster.admin,
+            &["reshard", "plan", "consent", "--rules", &file],
+        )
+        .0
+    };
+    let advice = json(cluster, &["advise", "consent", "--tables", tables]);
+    assert_has_all(&advice["obstacles"].to_string(), &["--drop-cascades"]);
+    assert_eq!(plan(advice["rules_file"].as_str().unwrap()), 1);
+    let rules = ctl_ok(
+        cluster,
+        &["advise", "consent", "--tables", tables, "--drop-cascades"],
+    );
+    let likes =
+        "likes HASH (post_id) WITH posts FOREIGN KEY (reader_id) NOT ENFORCED WITHOUT CASCADE;";
+    assert_has_all(&rules, &[likes, "Obstacles: none"]);
+    assert_eq!(plan(&rules), 0);
+}
+
+#[tokio::test]
+async fn declared_tables_of_a_group_can_be_created_in_any_order() {
+    let statements = [
+        "CREATE DATABASE any_order",
+        "CREATE SHARDING RULE FOR any_order.parent HASH (id) ON (s2)",
+        "CREATE SHARDING RULE FOR any_order.child HASH (id) WITH parent",
+        "CREATE TABLE any_order.child (id INT PRIMARY KEY)",
+        "CREATE TABLE any_order.parent (id INT PRIMARY KEY)",
+        "ALTER TABLE any_order.child ADD FOREIGN KEY (id) REFERENCES any_order.parent (id)",
+    ];
+    let mut c = connect(shared().port).await;
+    run(&mut c, &statements).await;
+    let orphan = "INSERT INTO any_order.child VALUES (1)";
+    assert_eq!(error_of(&mut c, orphan).await.0, 1452);
 }

@@ -79,19 +79,11 @@ async fn standalone_server_is_imported_and_sharded() {
         ],
     );
     let import = ["database", "import", "shop", "--from", "old"];
-    refused(&cluster, &import, "CREATE DATABASE IF NOT EXISTS");
-    let mut c = connect(cluster.port).await;
-    run(
-        &mut c,
-        &[
-            "CREATE DATABASE IF NOT EXISTS shop DEFAULT SHARD old",
-            "USE shop",
-        ],
-    )
-    .await;
     ctl_ok(&cluster, &[&import[..], &["--dry-run"]].concat());
     assert_eq!(json(&cluster, &["table", "list"]), serde_json::json!([]));
     let notes = ctl_ok(&cluster, &import);
+    let mut c = connect(cluster.port).await;
+    run(&mut c, &["USE shop"]).await;
     assert!(notes.contains("shop.named is a view"), "{notes}");
     refused(
         &cluster,
@@ -116,6 +108,10 @@ async fn standalone_server_is_imported_and_sharded() {
     run(&mut c, &[view]).await;
     ctl_ok(&cluster, &of_both);
     assert_foreign_keys_never_dropped(&mut direct).await;
+    let doubled = c
+        .query_first("SELECT SUM(twice(id)) FROM customer WHERE id <= 10")
+        .await;
+    assert_eq!(doubled.unwrap(), Some(110));
     ctl_ok(&cluster, &spread(&["--rule", "shop.country", "REFERENCE"]));
     finish(&cluster);
     stop.store(true, Ordering::Relaxed);

@@ -55,7 +55,7 @@ async fn plan_estimates_duration_and_a_full_target_is_refused() {
     let plan = [&["reshard", "plan"][..], &TO_S2].concat();
     let text = ctl_ok(&cluster, &plan);
     assert!(
-        text.contains("about 10 minutes") && !text.contains("s1 needs"),
+        text.contains("about 10 min") && !text.contains("s1 needs"),
         "{text}"
     );
     let start = [
@@ -64,7 +64,7 @@ async fn plan_estimates_duration_and_a_full_target_is_refused() {
     ]
     .concat();
     let text = ctl_ok(&cluster, &[&start[..], &["--dry-run"]].concat());
-    assert!(text.contains("about 5 hours"), "{text}");
+    assert!(text.contains("about 5 h"), "{text}");
     let text = ctl_ok(&cluster, &plan);
     assert!(
         text.contains("s2 needs about 2 MiB") && text.contains("MiB free"),

@@ -3,8 +3,9 @@
 use super::{finish, jobs, run, wait};
 use crate::harness::binaries::SHARDWRIGHT;
 use crate::harness::cluster::connect;
+use crate::harness::signal::signal;
 use crate::harness::wait::eventually;
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_ok, json, refused};
 use mysql_async::prelude::Queryable;
 use std::process::{Child, Command};

@@ -48,26 +48,6 @@ async fn insert_without_a_column_list_is_routed_by_the_catalogs_column_order() {
 }
 
 #[tokio::test]
-async fn unique_index_on_a_sharding_key_prefix_is_refused() {
-    let (mut c, _) = database().await;
-    c.query_drop("CREATE TABLE x (n VARCHAR(9) COLLATE utf8mb4_bin PRIMARY KEY) SHARD BY HASH (n)")
-        .await
-        .unwrap();
-    for sql in [
-        "CREATE UNIQUE INDEX u ON x (n(3))",
-        "ALTER TABLE x ADD UNIQUE KEY u (n(3))",
-    ] {
-        let (code, text) = error_of(&mut c, sql).await;
-        assert!(
-            code == 1235 && text.contains("lacks the sharding key"),
-            "{text}"
-        );
-    }
-    // The index was refused before any shard was contacted.
-    c.query_drop("DROP TABLE x").await.unwrap();
-}
-
-#[tokio::test]
 async fn invalid_sharding_rules_are_refused_and_create_nothing() {
     let (mut c, db) = database().await;
     let bad = [
@@ -76,9 +56,8 @@ async fn invalid_sharding_rules_are_refused_and_create_nothing() {
             "unique key u",
         ),
         (
-            // No shard could detect equal key prefixes on different shards.
             "CREATE TABLE x (n VARCHAR(9) NOT NULL, UNIQUE KEY u (n(3))) SHARD BY HASH (n)",
-            "it contains n(3) instead of a whole column",
+            "the prefix n(3) needs a primary key",
         ),
         (
             "CREATE TABLE x (id INT PRIMARY KEY) SHARD BY HASH (nope)",
@@ -217,7 +196,7 @@ async fn refusals_name_the_unsupported_feature() {
         ),
         ("SET GLOBAL sql_mode = ''", "SET GLOBAL"),
         ("XA START 'x'", "XA"),
-        ("GRANT SELECT (v) ON t TO x", "column privileges"),
+        ("CREATE USER x REQUIRE X509", "client certificates"),
         ("FLUSH LOGS", "FLUSH"),
         ("CREATE VIEW v AS SELECT id, USER() FROM t", "view"),
         (

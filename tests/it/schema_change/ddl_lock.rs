@@ -179,7 +179,7 @@ async fn steps_of_one_statement_do_not_wait_for_each_other() {
 }
 
 #[tokio::test]
-async fn rename_locks_all_shards_first_even_if_a_name_contains_nowait() {
+async fn rename_locks_all_shards_first_even_with_nowait() {
     let (mut c, db) = database().await;
     let mut holder = connect(shared().port).await;
     run(&mut holder, &[&format!("USE {db}")]).await;
@@ -191,8 +191,13 @@ async fn rename_locks_all_shards_first_even_if_a_name_contains_nowait() {
         &["BEGIN", "INSERT INTO nowait_jobs VALUES (7)"],
     )
     .await;
-    let (code, text) = error_of(&mut c, "RENAME TABLE nowait_jobs TO jobs").await;
-    assert_eq!(code, 1205, "{text}");
+    for sql in [
+        "RENAME TABLE nowait_jobs TO jobs",
+        "RENAME TABLE nowait_jobs NOWAIT TO jobs",
+    ] {
+        let (code, text) = error_of(&mut c, sql).await;
+        assert_eq!(code, 1205, "{sql}: {text}");
+    }
     // The shard without the transaction has not renamed the table either.
     run(
         &mut holder,

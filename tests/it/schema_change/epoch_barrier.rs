@@ -4,10 +4,11 @@
 use crate::client_protocol::malformed_packets::Raw;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::configured::servers_of;
+use crate::harness::signal::signal;
 use crate::harness::wait::{
     DEADLINE, IN_SLEEP, eventually, until_row_lock_waits, until_statements, within_deadline,
 };
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_ok, json};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -71,6 +72,7 @@ async fn jobs(c: &mut Conn) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ddl_waits_only_for_statements_on_its_table() {
     let cluster = Cluster::start("epochs", 2, &[]);
+    cluster.set("slow_log.samples_per_second_max", "10");
     let mut c = tables(cluster.port).await;
     let mut reader = connect(cluster.port).await;
     let id = reader.id();
@@ -107,6 +109,13 @@ async fn ddl_waits_only_for_statements_on_its_table() {
     let release = async {
         let mut observer = connect(cluster.port).await;
         eventually("the DDL job exists", async || jobs(&mut observer).await > 0).await;
+        let blocked = format!("metadata lock, blocked by session {id} ");
+        eventually("the wait is shown with its holder", async || {
+            ctl_ok(&cluster, &["session", "list"]).contains(&blocked)
+        })
+        .await;
+        let top = ctl_ok(&cluster, &["top"]);
+        assert!(top.contains("table metadata lock on the proxy"), "{top}");
         for mut holder in holders {
             run(&mut holder, &["ROLLBACK"]).await;
         }

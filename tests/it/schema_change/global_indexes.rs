@@ -2,8 +2,9 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::harness::configured::servers_of;
+use crate::harness::signal::signal;
 use crate::harness::wait::eventually;
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_at, ctl_ok, json};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -154,9 +155,19 @@ async fn keys_that_cannot_have_an_index_are_refused_and_leave_nothing() {
     )
     .await;
     for (rest, why) in [
-        ("u TEXT, UNIQUE (u(9)))", "u(9)"),
+        (
+            "u TEXT COLLATE utf8mb4_czech_ci, UNIQUE (u(9)))",
+            "collation",
+        ),
         ("u DOUBLE UNIQUE)", "type double"),
-        ("u INT AS (id + 1) STORED UNIQUE)", "generated"),
+        (
+            "t TIMESTAMP NULL, u DATE AS (DATE(t)) STORED UNIQUE)",
+            "time zone",
+        ),
+        (
+            "t DATETIME ON UPDATE NOW(), u DATE AS (DATE(t)) STORED UNIQUE)",
+            "t has ON UPDATE",
+        ),
         ("u DATETIME ON UPDATE NOW() UNIQUE)", "ON UPDATE"),
         ("u INT UNIQUE) ENGINE=MyISAM", "InnoDB"),
         (
@@ -185,7 +196,10 @@ async fn keys_that_cannot_have_an_index_are_refused_and_leave_nothing() {
         ("ALTER TABLE m ADD UNIQUE (n)", "trigger counts sets n"),
         ("ALTER TABLE m MODIFY email FLOAT", "type float"),
         ("ALTER TABLE m ENGINE = MyISAM", "InnoDB"),
-        ("CREATE UNIQUE INDEX p ON m (email(2))", "prefix"),
+        (
+            "ALTER TABLE m ADD g INT AS (n + 1) STORED UNIQUE",
+            "trigger counts sets n",
+        ),
         ("ALTER TABLE m ADD f FLOAT UNIQUE", "type float"),
         (
             "CREATE TRIGGER a BEFORE INSERT ON m FOR EACH ROW SET NEW.email = 'x'",

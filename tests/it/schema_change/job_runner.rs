@@ -3,8 +3,9 @@
 
 use crate::harness::cluster::{Cluster, connect, connect_as};
 use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::signal::signal;
 use crate::harness::wait::{IN_TABLE_LOCK_WAIT, eventually, until_statements};
-use crate::operation::peers::{MultiProxy, signal};
+use crate::operation::peers::MultiProxy;
 use crate::operation::shardctl::{ctl_at, ctl_ok, json, refused};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;

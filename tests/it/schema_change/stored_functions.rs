@@ -60,6 +60,17 @@ async fn functions_using_tables_or_variables_are_refused_in_cross_shard_statemen
 }
 
 #[tokio::test]
+async fn explain_shard_refuses_only_the_functions_that_execution_refuses() {
+    let mut c = with_objects().await;
+    for (call, is_refused) in [("f(v)", false), ("cn()", true)] {
+        let sql = format!("EXPLAIN SHARD SELECT {call} FROM t");
+        let plan: Vec<(String, String)> = c.query(sql).await.unwrap();
+        let has_error = plan.iter().any(|(item, _)| item == "error");
+        assert_eq!(has_error, is_refused, "{plan:?}");
+    }
+}
+
+#[tokio::test]
 async fn objects_only_on_the_default_shard_are_not_reported_as_missing() {
     let mut c = with_objects().await;
     for statement in [

@@ -192,3 +192,33 @@ fn log_levels_change_at_runtime() {
     assert!(log(&[]).1.contains("info,shard=debug"));
     assert_eq!(log(&["--reset"]), (0, before));
 }
+
+#[tokio::test]
+async fn only_admins_see_the_value_of_a_hot_key() {
+    const KEY: &str = "secret; tenant";
+    let dir = TestDir::new("key-roles");
+    let server = BareServer::start("key-roles");
+    let operator = secret_file(&dir, "operator", TOKENS[1].1);
+    let cluster = Standalone::start(&[server.port], &[(TOKENS[1].0, &operator)]);
+    let mut conn = cluster.connect().await;
+    let create = "CREATE TABLE d.t (k VARCHAR(20) PRIMARY KEY) SHARD BY HASH (k)";
+    run(&mut conn, &["CREATE DATABASE d", create]).await;
+    let hot = format!("DELETE FROM d.t WHERE k = '{KEY}'");
+    run(&mut conn, &[hot.as_str(); 108]).await;
+    run(&mut conn, &["DELETE FROM d.t WHERE k = 'other'"; 12]).await;
+    let advice = cluster.ctl(&["reshard", "advise"]).to_string();
+    assert!(advice.contains(&format!("--key d.t '{KEY}'")), "{advice}");
+    let port = cluster.proxy.admin;
+    let cookie = cookie_of(port, TOKENS[1].1);
+    let page = format!("GET /hot-keys HTTP/1.1\r\nHost: localhost\r\nCookie: {cookie}");
+    for text in [
+        http(port, &page),
+        ctl_at(port, &["--token-file", &operator, "top"]).1,
+        ctl_at(port, &["--token-file", &operator, "reshard", "advise"]).1,
+    ] {
+        assert!(
+            text.contains("k = ? on s1 has 90 % of the writes") && !text.contains(KEY),
+            "{text}"
+        );
+    }
+}

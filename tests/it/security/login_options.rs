@@ -151,6 +151,9 @@ async fn database_import_brings_users_along() {
         "CREATE USER patterned IDENTIFIED BY 'old', global_reader IDENTIFIED BY 'old'",
         "GRANT SELECT ON `adop%`.* TO patterned",
         "GRANT SELECT ON *.* TO global_reader",
+        "CREATE USER narrowed IDENTIFIED BY 'old'",
+        "GRANT ALL ON `adopte_`.* TO narrowed",
+        "GRANT SELECT ON adopted.* TO narrowed",
     ];
     run(
         &mut crate::harness::cluster::connect(ctl.shard_port).await,
@@ -164,8 +167,8 @@ async fn database_import_brings_users_along() {
     for (user, outcome, reason) in [
         ("veterans", ": imported", "in adopted"),
         ("certified", ": NOT imported", "client certificates"),
-        ("patterned", ": NOT imported", "`adop%`.*"),
-        ("global_reader", ": NOT imported", "*.*"),
+        ("patterned", ": imported", "`adop%`.*"),
+        ("global_reader", ": imported", "limited to adopted"),
     ] {
         let lines = Vec::from_iter(notes.lines().filter(|line| line.contains(user)));
         assert!(
@@ -174,9 +177,11 @@ async fn database_import_brings_users_along() {
         );
     }
     assert!(!notes.contains("bystander"), "{notes}");
-    let mut c = log_in("veteran", "old", "adopted").await.expect(&notes);
-    c.query_drop("SELECT * FROM t").await.unwrap();
-    assert_eq!(error_of(&mut c, "INSERT INTO t VALUES (1)").await.0, 1142);
+    for reader in ["veteran", "narrowed"] {
+        let mut c = log_in(reader, "old", "adopted").await.expect(&notes);
+        c.query_drop("SELECT * FROM t").await.unwrap();
+        assert_eq!(error_of(&mut c, "INSERT INTO t VALUES (1)").await.0, 1142);
+    }
     assert_eq!(
         log_in("bystander", "old", "adopted").await.err(),
         Some(1045)

@@ -196,7 +196,7 @@ fn shardctl_user_commands_and_their_errors() {
         audit.contains("changed the password of user teller"),
         "{audit}"
     );
-    assert!(!audit.contains("$5$"), "{audit}");
+    assert!(!audit.contains("$A$"), "{audit}");
 }
 
 #[tokio::test]
@@ -290,7 +290,7 @@ async fn users_and_privileges_are_managed_with_sql() {
         ("GRANT SELECT ON q_shop.missing TO sq1", 1146),
         ("GRANT EXECUTE ON PROCEDURE q_shop.missing TO sq1", 1305),
         ("GRANT FILE ON q_shop.* TO sq1", 1221),
-        ("GRANT SELECT (v) ON q_shop.h TO sq1", 1235),
+        ("GRANT SELECT (missing) ON q_shop.h TO sq1", 1054),
     ] {
         let (got, text) = error_of(&mut root, sql).await;
         assert_eq!(got, code, "{sql}: {text}");

@@ -17,7 +17,7 @@ const IDLE_TIME: Duration = Duration::from_secs(300);
 pub(super) type ShardConns = BTreeMap<ShardId, ServerConn>;
 
 /// Returns the handle of a shard's primary, unless that is down or being replaced.
-pub(super) fn primary(
+pub fn primary(
     shards: &ShardDirectory,
     catalog: &Catalog,
     id: ShardId,

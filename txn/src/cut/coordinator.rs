@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, watch};
 /// Maximum number of concurrent rounds. Each takes a connection per shard, outside the pools.
 const ROUNDS_MAX: usize = 2;
 /// After a failed round, commits run for this multiple of the time for which it has held them.
-const BACKOFF_FACTOR: u32 = 2;
+pub(super) const BACKOFF_FACTOR: u32 = 2;
 
 /// What a cut covers.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -69,7 +69,7 @@ impl CutWindow {
 
 /// Takes cuts on one thread, which must run a local runtime.
 pub struct CutCoordinator {
-    membership: Arc<ProxyMembership>,
+    pub(super) membership: Arc<ProxyMembership>,
     hold: Duration,
     pub(super) conns: IdleConns,
     /// The rounds that readers can join: those that do not hold commits yet, and those that have just failed.

@@ -1,7 +1,9 @@
 //! The reasons why a cut cannot be taken.
 
 use crate::Gid;
+use crate::write_gate::LOCK_TIME_MAX;
 use peers::PeerError;
+use peers::call::WriteGateBusy;
 use shard::ShardError;
 
 /// Why an attempt to take a cut failed. A later attempt may succeed.
@@ -36,6 +38,15 @@ pub enum CutError {
     /// The hold ended before the shards had responded.
     #[error("the shards did not respond within transactions.snapshot_hold_ms")]
     Expired,
+    /// A proxy has refused the commit lock.
+    #[error(transparent)]
+    Busy(#[from] WriteGateBusy),
+    /// The commit lock was held for too long.
+    #[error("the lock has expired after {} s", LOCK_TIME_MAX.as_secs())]
+    LockExpired,
+    /// The job with this id may have changed only some shards.
+    #[error("DDL job {0} has not finished (see SHOW DDL JOBS)")]
+    UnfinishedDdl(u64),
     /// The hold could not be given an id.
     #[error("the operating system returned no random numbers")]
     NoRandomNumbers,

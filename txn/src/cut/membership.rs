@@ -57,7 +57,7 @@ pub struct ProxyMembership {
 pub(super) struct CutMembers {
     /// The other proxies that serve clients.
     others: Vec<ProxyView>,
-    registered: Incarnations,
+    pub registered: Incarnations,
     /// When a proxy that is not in `registered` may begin to commit unannounced.
     expires: Option<Instant>,
 }

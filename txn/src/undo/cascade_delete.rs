@@ -88,7 +88,7 @@ impl<'f> Cascade<'f> {
             } else if !self.is_comparable(child, key) {
                 steps += &refuse_cascade(&key.name);
             } else if is_cascade && *child == self.family.table {
-                steps += &self.if_children(child, key, row, &refuse_cascade(&key.name));
+                steps += &self.if_children(child, key, row, &refuse_cycle(key, row));
             } else if is_cascade && row == DELETED && !has_delete_trigger(definition) {
                 let table = child.quoted();
                 let rows = self.children(child, &table, key, row);
@@ -271,6 +271,17 @@ fn restrict(child: &TableName, key: &ForeignKey) -> String {
     format!(
         "SIGNAL SQLSTATE '23000' SET MYSQL_ERRNO = {ER_ROW_IS_REFERENCED_2}, MESSAGE_TEXT = {text}; "
     )
+}
+
+/// SQL that refuses a cascade to the `matched` rows of the statement's own table, unless the deleted row is
+/// the only one: the root of a tree may reference itself, as Flowable's do.
+fn refuse_cycle(key: &ForeignKey, row: &str) -> String {
+    let refusal = refuse_cascade(&key.name);
+    if row != DELETED {
+        return refusal;
+    }
+    let references_itself = refers(row, &key.columns, key, row);
+    format!("IF matched > 1 OR ({references_itself}) IS NOT TRUE THEN {refusal}END IF; ")
 }
 
 /// SQL that fails because the action of this foreign key could not be undone.

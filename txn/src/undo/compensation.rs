@@ -159,6 +159,7 @@ enum Phase {
     AsWritten(Reversal, String),
     /// Checking the foreign keys of this table.
     Orphans(usize),
+    MarkUndone,
     DeleteProvisional,
     /// Deleting this table's undo log entries.
     PurgeLog(usize),
@@ -274,6 +275,7 @@ impl Compensation {
                 let key = key.join(", ");
                 self.roll_back(UndoOutcome::Blocked { table, key, cause })
             }
+            (Phase::MarkUndone, UndoResponse::Done) => self.delete_provisional(),
             (Phase::DeleteProvisional, UndoResponse::Done) => self.purge(0),
             (Phase::PurgeLog(i), UndoResponse::Done) => self.purge(i + 1),
             (Phase::Ready, UndoResponse::Done) => self.run(Phase::Commit, "COMMIT".into()),
@@ -305,7 +307,7 @@ impl Compensation {
 
     fn list(&mut self) -> UndoStep {
         if self.tables.is_empty() {
-            return self.delete_provisional();
+            return self.mark_undone();
         }
         let sql = list(&self.tables, &self.gid, self.below, CHANGES_MAX);
         self.run(Phase::List, sql)
@@ -432,7 +434,7 @@ impl Compensation {
     /// Once all changes are reverted, verifies the foreign keys whose checks were skipped.
     fn check_keys(&mut self) -> UndoStep {
         let Some((table, seqs)) = self.unchecked.pop_first() else {
-            return self.delete_provisional();
+            return self.mark_undone();
         };
         let sql = self.tables[table].orphans(&self.gid, &seqs);
         self.run(Phase::Orphans(table), sql)
@@ -459,6 +461,13 @@ impl Compensation {
     fn record_reverted(&mut self, count: usize) {
         self.pending.drain(..count);
         self.changes += count as u64;
+    }
+
+    /// Without this update, an undo that changes no rows would look like a purge in the binlog.
+    fn mark_undone(&mut self) -> UndoStep {
+        let gid = hex_bytes(self.gid);
+        let sql = format!("UPDATE {PROVISIONAL} SET obstacle = '' WHERE gid = {gid}");
+        self.run(Phase::MarkUndone, sql)
     }
 
     fn delete_provisional(&mut self) -> UndoStep {

@@ -74,6 +74,8 @@ pub(super) async fn create(
     );
     match conn.run_write(&sql).await {
         Err(ShardError::Server { err, .. }) if ON_OTHER_TABLE.contains(&err.code) => {
+            let name = TableName::new(&trigger.on.database, &trigger.name);
+            conn.reload_triggers_beside(&name).await?;
             remove(conn, &trigger.on, &trigger.name).await?;
             conn.run_write(&sql).await.map(drop)
         }
@@ -86,6 +88,7 @@ pub(super) async fn remove(
     on: &TableName,
     name: &str,
 ) -> Result<(), ShardError> {
+    conn.reload_triggers(on).await?;
     let sql = format!(
         "DROP TRIGGER IF EXISTS {}",
         quote_qualified(&on.database, name)

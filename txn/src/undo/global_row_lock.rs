@@ -32,13 +32,14 @@ pub(super) struct LockedKey(Vec<(Column, u32)>);
 impl LockedKey {
     /// Returns `None` for a functional key, which is left to the undo's own check.
     pub(super) fn unique(definition: &TableDefinition, key: &UniqueKey) -> Option<LockedKey> {
-        let mut locked = LockedKey::of(definition, &key.columns)?;
-        for part in &key.partial {
-            let (name, chars) = part.strip_suffix(')')?.rsplit_once('(')?;
-            let column = definition.column(name)?.clone();
-            locked.0.push((column, chars.parse().ok()?));
-        }
-        Some(locked)
+        let parts = key.parts().map(|part| {
+            Some((
+                definition.column(part.name)?.clone(),
+                part.prefix.unwrap_or(CHARS_MAX),
+            ))
+        });
+        let parts: Option<_> = parts.collect();
+        parts.map(LockedKey).filter(|_| !key.has_expression())
     }
 
     /// Builds the key for one side of a foreign key. A column can be missing if `foreign_key_checks` was off.

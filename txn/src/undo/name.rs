@@ -60,13 +60,22 @@ pub(super) fn undo_table(table: &TableName) -> String {
 }
 
 /// Returns a derived table, with the columns of `table`, of the rows that an undo may still restore. A query
-/// on it fails with ER_NO_SUCH_TABLE if the table has no undo log.
-pub fn before_images(table: &TableName) -> String {
-    format!(
+/// on it fails with ER_NO_SUCH_TABLE if the table has no undo log. `generated` has the select items for the
+/// generated columns that are needed.
+pub fn before_images(table: &TableName, generated: &[String]) -> String {
+    let logged = format!(
         "(SELECT k.* FROM {PROVISIONAL} AS p JOIN {} AS k ON k.undo_gid = p.gid \
          WHERE k.undo_op IN ('delete', 'before')) AS before_images",
         undo_table(table)
-    )
+    );
+    with_generated(logged, generated)
+}
+
+/// Adds columns to a table reference. Each select item may use those before it.
+pub(super) fn with_generated(rows: String, items: &[String]) -> String {
+    items.iter().fold(rows, |rows, item| {
+        format!("(SELECT *, {item} FROM {rows}) AS computed")
+    })
 }
 
 pub(super) fn trigger(table: &TableName, kind: &str) -> String {

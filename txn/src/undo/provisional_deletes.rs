@@ -2,7 +2,7 @@
 //! an undo would bring them back, so their unique values are not free yet.
 
 use super::lock_records::{COMMITTED, signal_name};
-use super::name::{PROVISIONAL, undo_table};
+use super::name::{PROVISIONAL, undo_table, with_generated};
 use catalog::TableName;
 use errors::number::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE};
 use shard::{ServerConn, ShardError};
@@ -28,14 +28,15 @@ pub enum PresenceScope {
 }
 
 /// Searches for rows of `table`. `conn` must come from [`super::driver::connect`]. A table without an undo
-/// log is not read at all.
+/// log is not read at all. `generated` has the select items for the generated columns in `condition`.
 pub async fn row_presence(
     conn: &mut ServerConn,
     table: &TableName,
+    generated: &[String],
     condition: &str,
     scope: PresenceScope,
 ) -> Result<RowPresence, ShardError> {
-    let log = undo_table(table);
+    let log = with_generated(undo_table(table), generated);
     let committed = signal_name(COMMITTED, "undo_gid");
     let in_table = if scope == PresenceScope::UndoLogAndTable {
         format!(

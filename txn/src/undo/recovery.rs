@@ -4,6 +4,7 @@ use super::driver::{self, PendingUndo, UndoConnection};
 use super::{ConflictPolicy, UndoOutcome};
 use crate::{Gid, Xid};
 use catalog::{Capability, ShardId};
+use shard::commands::stream_markers::StreamMarker;
 use shard::{Decision, Login, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -187,10 +188,14 @@ pub(crate) async fn resolve(
     login: &Login,
     gid: Gid,
     decision: Decision,
+    marker: Option<StreamMarker>,
 ) -> Result<Result<(), String>, ShardError> {
     let gid = gid.bytes();
     let commit = decision == Decision::Committed;
     let mut conn = driver::connect(login).await?;
+    if let Some(marker) = marker {
+        conn.write_stream_marker(marker).await?;
+    }
     driver::decide(&mut conn, &gid, decision).await?;
     let mut retries = Backoff::fixed(RETRY_INTERVAL).within(RELEASE_TIMEOUT);
     loop {

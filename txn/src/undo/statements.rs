@@ -154,7 +154,12 @@ impl UndoTable {
             .iter()
             .filter(|c| c.key.on_delete != Action::Restrict);
         let refers = keys.map(|c| {
-            let same = column::pairs_equal("c", &c.key.columns, "kept", &c.key.referred);
+            let mut same = column::pairs_equal("c", &c.key.columns, "kept", &c.key.referred);
+            // A row may reference itself.
+            if c.child == self.table && self.identity.is_some() {
+                let is_itself = column::all_same(self.key_columns(), "c", "kept");
+                same += &format!(" AND NOT ({is_itself})");
+            }
             format!(
                 "EXISTS (SELECT 1 FROM {} AS c WHERE {same})",
                 c.child.quoted()

@@ -4,10 +4,11 @@ use super::cascade_update::UpdateCascades;
 use super::global_row_lock::LockedKey;
 use super::name::SYSTEM_COLUMNS;
 use super::restrictions::NotUndoable;
-use super::{column, generated_columns, name};
+use super::{column, name};
 use catalog::TableName;
 use catalog::definition::{Action, Column, TableDefinition, UniqueKey};
 use schema::child_keys::ChildKey;
+use schema::generated_columns;
 use sql::literal::{hex_bytes, quote_string};
 
 /// Table metadata that the table's own definition does not contain.

@@ -3,11 +3,12 @@
 use crate::grants::databases;
 use crate::random::random_string;
 use crate::server_ownership;
-use catalog::{Catalog, GrantLevel, Grants};
+use catalog::{Catalog, Grants};
+use errors::number::ER_LOCK_WAIT_TIMEOUT;
 use meta_client::MetaService;
 use shard::Login;
 use shard::account::{
-    AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn, RoutineGrants,
+    AccountId, AccountName, AccountRegistry, AccountsOnShard, ManagementConn, ObjectGrants,
     server_grants,
 };
 use std::cell::{Cell, RefCell};
@@ -59,8 +60,7 @@ struct AccountGrants {
     of_users: Grants,
     /// Those on the server.
     on_server: Grants,
-    /// The catalog epoch, if routines are among them: a server forgets such grants with the routine, and
-    /// accepts none before it has it.
+    /// The catalog epoch, if routines or columns are among them; see [`ObjectGrants`].
     epoch: Option<u64>,
 }
 
@@ -149,7 +149,7 @@ impl OwnAccounts {
             let grants = AccountGrants {
                 of_users: set.clone(),
                 on_server: server_grants(name.id, set, &inputs.databases),
-                epoch: set.has_routine_grants().then_some(inputs.epoch),
+                epoch: set.needs_objects().then_some(inputs.epoch),
             };
             (name, grants)
         };
@@ -236,12 +236,12 @@ impl OwnAccounts {
             ));
         }
         conn.prepare_commit_role().await.map_err(text)?;
-        let routines = if missing.iter().any(|(_, wanted)| wanted.epoch.is_some()) {
-            conn.routine_grants().await.map_err(text)?
+        let objects = if missing.iter().any(|(_, wanted)| wanted.epoch.is_some()) {
+            conn.object_grants().await.map_err(text)?
         } else {
-            RoutineGrants::default()
+            ObjectGrants::default()
         };
-        for (name, privileges) in missing {
+        'accounts: for (name, privileges) in missing {
             let granted = shard_accounts.granted.get(&name.id);
             let mut new_password = None;
             if granted.is_none() {
@@ -254,9 +254,17 @@ impl OwnAccounts {
                 new_password = Some(password);
             }
             for (level, set) in privileges.on_server.iter() {
-                let is_lost = matches!(&level, GrantLevel::Routine(id) if routines.lacks(name, id));
+                let is_lost = objects.lacks(name, &level);
                 if is_lost || granted.is_none_or(|granted| granted.on_server.at(&level) != set) {
-                    conn.grant(name, &level, set).await.map_err(text)?;
+                    match conn.grant(name, &level, set).await {
+                        // A locked table must not delay the other accounts. The next round retries.
+                        Err(shard::ShardError::Server { err, .. })
+                            if err.code == ER_LOCK_WAIT_TIMEOUT =>
+                        {
+                            continue 'accounts;
+                        }
+                        other => other.map_err(text)?,
+                    }
                 }
             }
             let earlier = granted.map(|granted| granted.on_server.named_databases());

@@ -1,11 +1,12 @@
 //! Chooses a placement for each table: first from the schema alone, then improved for the recorded workload.
 //! The choice is a pure function of its inputs.
 
+use super::choice::Choice;
+use super::evidence::Motive;
+use super::related_tables::TablePlacements;
 use super::schema_graph::{Entity, SchemaGraph, TableNode};
 use super::workload::{Reach, Workload};
-use catalog::{Catalog, Placement, SameName, Table, TableName};
-use schema::hypothetical::sharded_by;
-use schema::side_effects;
+use catalog::{Catalog, Placement, TableName};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,263 +17,171 @@ const PASSES_MAX: usize = 3;
 /// Limit on the statements planned for one database.
 const PLANS_MAX: usize = 20_000;
 
-/// The chosen placement of a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Choice {
-    /// The table is already a sharded or reference table, and keeps its rule.
-    Current,
-    /// Sharded by the key candidate at this position.
-    Sharded(usize),
-    Reference,
-    Unsharded,
+/// Whether the user has agreed to lose the referential actions of foreign keys that cross shards.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cascades {
+    Keep,
+    MayDrop,
 }
 
-impl Choice {
-    /// Returns the entity that a table with this placement is sharded by, if it is known.
-    pub(super) fn entity(self, node: &TableNode) -> Option<&Entity> {
-        let at = match self {
-            Choice::Sharded(at) => at,
-            Choice::Current => current_key(node)?,
-            Choice::Reference | Choice::Unsharded => return None,
-        };
-        Some(&node.candidates.get(at)?.entity)
-    }
+/// New placements for some tables, by position.
+type Changes = Vec<(usize, Choice)>;
 
-    fn sharded(node: &TableNode, candidate: usize) -> Choice {
-        if current_key(node) == Some(candidate) {
-            Choice::Current
-        } else {
-            Choice::Sharded(candidate)
-        }
-    }
-
-    /// Returns the table as it would be with this placement.
-    pub(super) fn apply(self, catalog: &Catalog, node: &TableNode) -> Table {
-        let table = Table::clone(&node.table);
-        let placement = match self {
-            Choice::Sharded(at) => {
-                let column = &node.candidates[at].column;
-                return sharded_by(catalog, &table, column).unwrap_or(table);
-            }
-            Choice::Reference => Placement::Reference,
-            Choice::Unsharded if catalog.external_server_of(&table.placement).is_some() => {
-                let shard = catalog.default_shard(Some(&table.name.database));
-                shard.map_or_else(|| table.placement.clone(), Placement::Single)
-            }
-            Choice::Current | Choice::Unsharded => return table,
-        };
-        Table { placement, ..table }
-    }
-}
-
-fn current_key(node: &TableNode) -> Option<usize> {
-    let [key] = &node.table.sharding()?.key[..] else {
-        return None;
-    };
-    let mut candidates = node.candidates.iter();
-    candidates.position(|c| c.column.is_name(&key.name))
+/// How good the placements of all tables are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Rating {
+    /// The cascades that would be lost without consent. No gain in `score` makes up for one.
+    lost_cascades: usize,
+    score: u64,
 }
 
 /// Returns a placement for each table of the graph, in its order.
-pub(super) fn choose(catalog: &Catalog, graph: &SchemaGraph, workload: &Workload) -> Vec<Choice> {
-    let chooser = Chooser { catalog, graph };
-    let mut base = chooser.by_entities();
-    let mut scorer = Scorer::new(catalog, graph, workload);
-    let mut best = scorer.score(&chooser.with_related(base.clone()));
+pub(super) fn choose(
+    catalog: &Catalog,
+    graph: &SchemaGraph,
+    workload: &Workload,
+    cascades: Cascades,
+) -> Vec<Choice> {
+    let mut base = by_entities(graph);
+    let mut scorer = Scorer::new(catalog, graph, workload, cascades);
+    let mut best = scorer.rate(&base);
     let gain_min = (2 * workload.executions() / GAIN_ONE_IN).max(1);
-    let used: BTreeSet<usize> = scorer.tables.iter().flatten().copied().collect();
+    let alternatives = alternatives(graph);
     for _ in 0..PASSES_MAX {
         let before = best;
-        for changes in chooser.alternatives(&base, &used) {
+        for changes in &alternatives {
             let mut next = base.clone();
-            changes
-                .into_iter()
-                .for_each(|(at, choice)| next[at] = choice);
+            changes.iter().for_each(|(at, choice)| next[*at] = *choice);
             if next == base || scorer.cache.len() > PLANS_MAX {
                 continue;
             }
-            let score = scorer.score(&chooser.with_related(next.clone()));
-            if score >= best + gain_min {
+            let rating = scorer.rate(&next);
+            if rating.lost_cascades < best.lost_cascades
+                || rating.lost_cascades == best.lost_cascades
+                    && rating.score >= best.score + gain_min
+            {
                 base = next;
-                best = score;
+                best = rating;
             }
         }
         if best == before {
             break;
         }
     }
-    chooser.with_related(base)
+    TablePlacements::around(graph, &base).choices
 }
 
-/// Offers each unsharded table to `place`. Returns true if it placed any.
-fn place_unsharded(
-    choices: &mut [Choice],
-    place: impl Fn(usize, &[Choice]) -> Option<Choice>,
-) -> bool {
-    let mut has_placed = false;
-    for at in 0..choices.len() {
-        if choices[at] == Choice::Unsharded
-            && let Some(choice) = place(at, choices)
-        {
+/// How well an entity keeps tables together. The fields are compared in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Merit {
+    is_tenant: bool,
+    /// The rows of the table group, or the number of its tables if there are no sizes.
+    weight: u64,
+    is_key_of_group: bool,
+    is_owner: bool,
+    /// The number of tables that depend on the entity.
+    descendants: usize,
+}
+
+/// Shards the tables that need it, each time by the entity that keeps the most rows together.
+fn by_entities(graph: &SchemaGraph) -> Vec<Choice> {
+    let nodes = &graph.tables;
+    let initial = |node: &TableNode| match node.table.placement {
+        Placement::Reference if node.motive == Some(Motive::Named) => Choice::Unsharded,
+        Placement::Sharded(_) | Placement::Reference => Choice::Current,
+        Placement::Single(_) | Placement::View(_) => Choice::Unsharded,
+    };
+    let mut choices: Vec<Choice> = nodes.iter().map(initial).collect();
+    let mut entities = graph.entities();
+    entities.retain(|entity| graph.suggests(entity));
+    loop {
+        let rated = entities
+            .iter()
+            .filter_map(|e| Some((merit(graph, e, &choices)?, Reverse(*e))));
+        let Some((_, Reverse(entity))) = rated.max() else {
+            break;
+        };
+        for (at, choice) in open_members(graph, entity, &choices) {
             choices[at] = choice;
-            has_placed = true;
         }
     }
-    has_placed
+    for (node, choice) in nodes.iter().zip(&mut choices) {
+        if node.motive.is_some() && *choice == Choice::Unsharded && !node.candidates.is_empty() {
+            *choice = Choice::Sharded(0);
+        }
+    }
+    choices
 }
 
-struct Chooser<'a> {
-    catalog: &'a Catalog,
-    graph: &'a SchemaGraph,
+/// Returns the part of a [`group`] that is not placed yet, and does not belong to another entity.
+fn open_members(graph: &SchemaGraph, entity: &Entity, choices: &[Choice]) -> Changes {
+    let mut members = group(graph, entity);
+    members.retain(|(at, _)| choices[*at] == Choice::Unsharded);
+    if !graph.tenants.contains(entity) {
+        members.retain(|(at, _)| graph.owner_of(*at).is_none_or(|owner| owner == entity));
+    }
+    members
 }
 
-impl Chooser<'_> {
-    /// Shards the large tables, each time by the entity that keeps the most of them together.
-    fn by_entities(&self) -> Vec<Choice> {
-        let nodes = &self.graph.tables;
-        let initial = |node: &TableNode| match node.table.placement {
-            Placement::Sharded(_) | Placement::Reference => Choice::Current,
-            Placement::Single(_) | Placement::View(_) => Choice::Unsharded,
-        };
-        let mut choices: Vec<Choice> = nodes.iter().map(initial).collect();
-        let depth = |(entity, members): (&Entity, &Vec<usize>)| match entity {
-            Entity::Column(root, _) => self.graph.descendants(*root),
+/// Rates an entity; `None` if all its tables are placed.
+fn merit(graph: &SchemaGraph, entity: &Entity, choices: &[Choice]) -> Option<Merit> {
+    let nodes = &graph.tables;
+    let open = open_members(graph, entity, choices).into_iter();
+    let mut members = Vec::from_iter(open.map(|(at, _)| at));
+    if members.is_empty() {
+        return None;
+    }
+    members.extend((0..nodes.len()).filter(|at| choices[*at].entity(&nodes[*at]) == Some(entity)));
+    Some(Merit {
+        is_tenant: graph.tenants.contains(entity),
+        weight: members
+            .iter()
+            .map(|at| nodes[*at].rows.unwrap_or(0) + 1)
+            .sum(),
+        is_key_of_group: members.len() > 1 && graph.identifies_wanted_rows(entity),
+        is_owner: members.iter().any(|at| graph.owner_of(*at) == Some(entity)),
+        descendants: match entity {
+            Entity::Column(root, _) => graph.with_descendants(BTreeSet::from([*root])).len(),
             Entity::Name(_) => members.len(),
-        };
-        let depths: Vec<usize> = self.graph.entities.iter().map(depth).collect();
-        loop {
-            let is_open = |at: usize| nodes[at].is_large && choices[at] == Choice::Unsharded;
-            let all = self.graph.entities.iter().zip(&depths);
-            let open = all.filter(|((_, members), _)| members.iter().any(|m| is_open(*m)));
-            let best = open.max_by_key(|((entity, members), depth)| {
-                let joins =
-                    |m: &&usize| is_open(**m) || choices[**m].entity(&nodes[**m]) == Some(*entity);
-                (
-                    members.iter().filter(joins).count(),
-                    **depth,
-                    Reverse(*entity),
-                )
-            });
-            let Some(((entity, _), _)) = best else {
-                break;
-            };
-            for (at, choice) in self.group(entity) {
-                if choices[at] == Choice::Unsharded {
-                    choices[at] = choice;
-                }
-            }
-        }
-        for (node, choice) in nodes.iter().zip(&mut choices) {
-            if node.is_large && *choice == Choice::Unsharded {
-                *choice = self.any_key(node).unwrap_or(Choice::Unsharded);
-            }
-        }
-        choices
-    }
+        },
+    })
+}
 
-    /// Returns the placements that shard an entity's own table and its large tables by it.
-    fn group(&self, entity: &Entity) -> Vec<(usize, Choice)> {
-        let member = |at: &usize| {
-            let node = &self.graph.tables[*at];
-            let is_root = matches!(entity, Entity::Column(root, _) if root == at);
-            let choice = Choice::sharded(node, node.candidate_for(entity)?);
-            (node.is_large || is_root).then_some((*at, choice))
-        };
-        let members = self.graph.entities.get(entity).into_iter().flatten();
-        members.filter_map(member).collect()
+/// Returns the placements that shard by an entity all tables that need sharding and have a column for it.
+/// Unless it is a tenant, one of them must have it in every row.
+fn group(graph: &SchemaGraph, entity: &Entity) -> Changes {
+    let is_required = graph
+        .wanted()
+        .any(|node| node.required_column(entity).is_some());
+    if !is_required && !graph.tenants.contains(entity) {
+        return Vec::new();
     }
+    let member = |(at, node): (usize, &TableNode)| {
+        let candidate = node.motive.and_then(|_| node.candidate_for(entity))?;
+        graph
+            .may_shard_by(at, entity)
+            .then(|| (at, Choice::sharded(node, candidate)))
+    };
+    graph.tables.iter().enumerate().filter_map(member).collect()
+}
 
-    /// Shards a table by a fit entity, or else by its first candidate, which is usually its primary key.
-    fn any_key(&self, node: &TableNode) -> Option<Choice> {
-        let mut candidates = node.candidates.iter();
-        let fit = candidates.position(|c| self.graph.entities.contains_key(&c.entity));
-        let first = node.candidates.first().map(|_| 0);
-        fit.or(first).map(Choice::Sharded)
-    }
-
-    fn can_be_reference(&self, node: &TableNode) -> bool {
-        let name = &node.table.name;
-        let definition = &node.table.definition;
-        !node.is_large
-            && side_effects::check(self.catalog, name, &Placement::Reference, definition).is_ok()
-    }
-
-    /// Places the unsharded tables that are related to sharded or reference tables, so that their joins and
-    /// foreign keys stay on one shard.
-    fn with_related(&self, mut choices: Vec<Choice>) -> Vec<Choice> {
-        // Each pass that continues has placed at least one more table.
-        while place_unsharded(&mut choices, |at, now| self.with_parent(at, now))
-            || place_unsharded(&mut choices, |at, now| self.everywhere(at, now))
-        {}
-        choices
-    }
-
-    /// Shards a table like a sharded table that it references.
-    fn with_parent(&self, at: usize, choices: &[Choice]) -> Option<Choice> {
-        let nodes = &self.graph.tables;
-        let node = &self.graph.tables[at];
-        let mut entities = node
-            .parents
-            .iter()
-            .filter_map(|p| choices[*p].entity(&nodes[*p]));
-        entities
-            .find_map(|e| node.candidate_for(e))
-            .map(Choice::Sharded)
-    }
-
-    /// Places a table that sharded or reference tables reference, or that has a foreign key to one.
-    fn everywhere(&self, at: usize, choices: &[Choice]) -> Option<Choice> {
-        let nodes = &self.graph.tables;
-        let node = &self.graph.tables[at];
-        let is_placed = |other: &&usize| choices[**other] != Choice::Unsharded;
-        let mut children = node.children.iter().filter(is_placed).peekable();
-        let is_joined = children.peek().is_some();
-        let has_foreign_key = children.any(|child| nodes[*child].declared_parents.contains(&at))
-            || node
-                .declared_parents
-                .iter()
-                .any(|parent| is_placed(&parent));
-        if !is_joined && !has_foreign_key {
-            return None;
-        }
-        let is_sharded = |p: &usize| match choices[*p] {
-            Choice::Current => nodes[*p].table.sharding().is_some(),
-            choice => matches!(choice, Choice::Sharded(_)),
-        };
-        // A table that depends on a sharded table grows with it.
-        if self.can_be_reference(node) && !node.declared_parents.iter().any(is_sharded) {
-            Some(Choice::Reference)
-        } else {
-            self.any_key(node).filter(|_| has_foreign_key)
+/// Lists the changes to try: whole groups first, because a join needs both sides.
+fn alternatives(graph: &SchemaGraph) -> Vec<Changes> {
+    let mut all = Vec::from_iter(
+        graph
+            .entities()
+            .into_iter()
+            .map(|entity| group(graph, entity)),
+    );
+    let members = all.iter().filter(|group| group.len() > 1).flatten();
+    let singles = Vec::from_iter(members.map(|one| vec![*one]));
+    all.extend(singles);
+    for (at, node) in graph.tables.iter().enumerate() {
+        if node.is_static && node.table.placement != Placement::Reference {
+            all.push(vec![(at, Choice::Reference)]);
         }
     }
-
-    /// Lists the changes to try for the `used` tables: whole groups first, because a join needs both sides.
-    fn alternatives(
-        &self,
-        choices: &[Choice],
-        used: &BTreeSet<usize>,
-    ) -> Vec<Vec<(usize, Choice)>> {
-        let groups = self.graph.entities.keys().map(|entity| self.group(entity));
-        let groups: Vec<_> = groups
-            .filter(|g| g.iter().any(|(at, _)| used.contains(at)))
-            .collect();
-        let singles = groups.iter().filter(|g| g.len() > 1).flatten();
-        let singles = singles
-            .filter(|(at, _)| used.contains(at))
-            .map(|one| vec![*one]);
-        let is_small = |at: &&usize| {
-            choices[**at] == Choice::Unsharded && self.can_be_reference(&self.graph.tables[**at])
-        };
-        let references = used.iter().filter(is_small);
-        let references = references.map(|at| vec![(*at, Choice::Reference)]);
-        groups
-            .iter()
-            .cloned()
-            .chain(singles)
-            .chain(references)
-            .collect()
-    }
+    all
 }
 
 /// Rates placements with the planner.
@@ -281,6 +190,7 @@ struct Scorer<'a> {
     catalog: &'a Catalog,
     graph: &'a SchemaGraph,
     workload: &'a Workload,
+    cascades: Cascades,
     /// The positions of each statement's tables.
     tables: Vec<Vec<usize>>,
     /// The catalog with the placements in `applied`.
@@ -291,7 +201,12 @@ struct Scorer<'a> {
 }
 
 impl<'a> Scorer<'a> {
-    fn new(catalog: &'a Catalog, graph: &'a SchemaGraph, workload: &'a Workload) -> Self {
+    fn new(
+        catalog: &'a Catalog,
+        graph: &'a SchemaGraph,
+        workload: &'a Workload,
+        cascades: Cascades,
+    ) -> Self {
         let position = |name: &TableName| graph.tables.iter().position(|t| t.table.name == *name);
         let statements = workload.statements.iter();
         let tables = statements.map(|s| s.tables.iter().filter_map(position).collect());
@@ -299,10 +214,23 @@ impl<'a> Scorer<'a> {
             catalog,
             graph,
             workload,
+            cascades,
             tables: tables.collect(),
             trial: catalog.clone(),
             applied: vec![None; graph.tables.len()],
             cache: BTreeMap::new(),
+        }
+    }
+
+    /// Rates the choices for the tables that need sharding, with the related tables placed around them.
+    fn rate(&mut self, choices: &[Choice]) -> Rating {
+        let placements = TablePlacements::around(self.graph, choices);
+        Rating {
+            lost_cascades: match self.cascades {
+                Cascades::Keep => placements.lost_cascades(),
+                Cascades::MayDrop => 0,
+            },
+            score: self.score(&placements.choices),
         }
     }
 

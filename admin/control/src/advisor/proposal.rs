@@ -1,20 +1,20 @@
 //! Turns the chosen placements into sharding rules, with foreign key declarations and explanations.
 
-use super::chooser::Choice;
+use super::choice::Choice;
+use super::chooser::Cascades;
+use super::evidence::Motive;
+use super::key_sample::SAMPLE_ROWS;
 use super::schema_graph::{Entity, SchemaGraph, TableNode};
 use admin_types::advice::{AdvisedRule, ShardingAdvice};
 use catalog::definition::ForeignKey;
 use catalog::{Catalog, Table, TableName};
-use schema::foreign_key::{KeyLocality, RowCheck, decide, locality};
+use schema::foreign_key::{KeyLocality, RowCheck, decide, locality, unenforced_mode};
 use schema::key::sharding_key;
 use schema::rule_clause::rule_of;
 use sql::ObjectName;
 use sql::ident::{quote_name, quote_names};
 use sql::shard_by::{ForeignKeyMode, ForeignKeyOption, Rule, RuleOptions, ShardBy};
 use std::collections::BTreeSet;
-
-/// Number of rows whose parent rows are compared with them.
-const SAMPLE_ROWS: u32 = 10_000;
 
 /// Foreign keys, by table and name, whose rows are known to have the sharding keys of their parent rows.
 pub(super) type ColocatedKeys = BTreeSet<(TableName, String)>;
@@ -26,10 +26,12 @@ pub(super) struct ColocationCandidate {
     pub key: ForeignKey,
     /// The key with the sharding keys appended.
     widened: ForeignKey,
+    /// True if the sharding key is a tenant key, which related rows share unless the data says otherwise.
+    is_presumed: bool,
 }
 
 impl ColocationCandidate {
-    /// Builds a query that returns 1 if there are sampled rows and all match their parent rows.
+    /// Builds a query that returns 1 if all sampled rows match their parent rows, and 0 if not.
     pub(super) fn sample_query(&self) -> String {
         let pairs = self.widened.columns.iter().zip(&self.widened.referred);
         let equal =
@@ -37,8 +39,9 @@ impl ColocationCandidate {
         let equal: Vec<String> = equal.collect();
         let (joined, added) = equal.split_at(self.key.columns.len().min(equal.len()));
         format!(
-            "SELECT COALESCE(MIN({}), 0) FROM (SELECT {} FROM {} LIMIT {SAMPLE_ROWS}) c JOIN {} p ON {}",
+            "SELECT COALESCE(MIN({}), {}) FROM (SELECT {} FROM {} LIMIT {SAMPLE_ROWS}) c JOIN {} p ON {}",
             added.join(" AND "),
+            u8::from(self.is_presumed),
             quote_names(&self.widened.columns),
             self.child.quoted(),
             self.key.table.quoted(),
@@ -102,7 +105,10 @@ impl RuleProposal {
         };
         let all = 0..self.choices.len();
         let group = all.filter(|m| self.entity(*m) == Some(entity) && kinds(*m) == kinds(at));
-        let is_root = |m: usize| matches!(entity, Entity::Column(root, _) if *root == m);
+        let is_root = |m: usize| match entity {
+            Entity::Column(root, _) => *root == m,
+            Entity::Name(_) => self.graph.tables[m].is_identified_by(entity),
+        };
         let model = group.min_by_key(|m| (self.choices[*m] != Choice::Current, !is_root(*m)));
         model.filter(|m| *m != at)
     }
@@ -160,10 +166,15 @@ impl RuleProposal {
         let mut out = Vec::new();
         for (at, table) in self.tables.iter().enumerate() {
             for (key, widened) in self.undeclared_keys(at) {
-                out.extend(widened.map(|widened| ColocationCandidate {
-                    child: table.name.clone(),
-                    key: key.clone(),
-                    widened,
+                out.extend(widened.map(|widened| {
+                    ColocationCandidate {
+                        child: table.name.clone(),
+                        key: key.clone(),
+                        widened,
+                        is_presumed: self
+                            .entity(at)
+                            .is_some_and(|e| self.graph.tenants.contains(e)),
+                    }
                 }));
             }
         }
@@ -171,7 +182,12 @@ impl RuleProposal {
     }
 
     /// Adds the rules to `advice`: reference tables, then group by group, then unsharded tables.
-    pub(super) fn describe(&self, colocated: &ColocatedKeys, advice: &mut ShardingAdvice) {
+    pub(super) fn describe(
+        &self,
+        colocated: &ColocatedKeys,
+        cascades: Cascades,
+        advice: &mut ShardingAdvice,
+    ) {
         let mut order = Vec::from_iter(0..self.tables.len());
         order.sort_by_cached_key(|at| {
             let is_unsharded = self.choices[*at] == Choice::Unsharded;
@@ -183,28 +199,29 @@ impl RuleProposal {
                 self.model(*at).is_some(),
             )
         });
+        let mut without_consent = Vec::new();
         for at in order {
             let node = &self.graph.tables[at];
             let mut rule = self.placement_rule(at);
             let mut comments = vec![self.reason(at)];
             for (key, widened) in self.undeclared_keys(at) {
                 let is_colocated = colocated.contains(&(node.table.name.clone(), key.name.clone()));
-                let (mode, comment) = if is_colocated {
-                    (ForeignKeyMode::Colocated, colocated_comment(key))
-                } else {
-                    let is_candidate = widened.is_some();
-                    (
-                        ForeignKeyMode::NotEnforced,
-                        unenforced_comment(key, is_candidate),
-                    )
+                let mode = match cascades {
+                    _ if is_colocated => ForeignKeyMode::Colocated,
+                    Cascades::MayDrop => unenforced_mode(key),
+                    // With a referential action, the rule is refused until the user consents.
+                    Cascades::Keep => ForeignKeyMode::NotEnforced,
                 };
+                if mode == ForeignKeyMode::NotEnforced && key.changes_rows() {
+                    without_consent.push(format!("{}.{}", node.table.name.table, key.name));
+                }
                 let declared = &mut rule.options.foreign_keys;
                 let columns = key.columns.clone();
                 declared.retain(|old| old.columns != columns);
                 declared.push(ForeignKeyOption { columns, mode });
-                comments.push(comment);
+                comments.push(key_comment(key, mode, widened.is_some()));
             }
-            if node.is_large && self.graph.has_sizes && self.choices[at] == Choice::Unsharded {
+            if node.motive.is_some() && self.choices[at] == Choice::Unsharded {
                 advice.obstacles.push(missing_key(node));
             }
             advice.tables.push(AdvisedRule {
@@ -214,9 +231,12 @@ impl RuleProposal {
                 ..AdvisedRule::default()
             });
         }
-        if !self.graph.has_sizes {
-            let note = "all tables are nearly empty, so names and foreign keys decided which ones to shard";
-            advice.notes.push(note.to_string());
+        if !without_consent.is_empty() {
+            advice.obstacles.push(format!(
+                "the CASCADE or SET NULL of these foreign keys cannot run across shards: {}. Choose other \
+                 tables with --tables, or pass --drop-cascades once the application does not rely on them",
+                without_consent.join(", ")
+            ));
         }
     }
 
@@ -224,7 +244,9 @@ impl RuleProposal {
         let name = |at: usize| &self.tables[at].name.table;
         let what = match (self.choices[at], self.model(at), self.entity(at)) {
             (Choice::Current, ..) => "Keeps its current rule".to_string(),
-            (Choice::Reference, ..) => "Small, and joined or referenced on every shard".to_string(),
+            (Choice::Reference, ..) => {
+                "Small, with no sign of growth, and needed on every shard".to_string()
+            }
             (Choice::Unsharded, ..) => "Stays on one shard".to_string(),
             (_, Some(model), _) => format!("On the same shard as its rows in {}", name(model)),
             (_, None, Some(Entity::Column(root, _))) if *root != at => {
@@ -233,46 +255,61 @@ impl RuleProposal {
                     name(*root)
                 )
             }
+            (_, None, Some(Entity::Name(key))) => {
+                format!("The rows with the same {key} share a shard")
+            }
             _ => "Sharded by its own key".to_string(),
         };
-        format!("About {} rows. {what}.", self.graph.tables[at].rows)
+        let node = &self.graph.tables[at];
+        let size = node.rows.map(|rows| format!("About {rows} rows. "));
+        let motive = match node.motive {
+            Some(Motive::Named) => "Named in --tables. ",
+            Some(Motive::Written) => "Among the most written tables. ",
+            Some(Motive::Large) | None => "",
+        };
+        let optional = self.choices[at].key(node).filter(|key| key.is_optional);
+        let nulls =
+            optional.map(|key| format!(" All rows without {} are on one shard.", key.column));
+        format!(
+            "{}{motive}{what}.{}",
+            size.unwrap_or_default(),
+            nulls.unwrap_or_default()
+        )
     }
 }
 
-/// Explains why a foreign key is declared COLOCATED.
-fn colocated_comment(key: &ForeignKey) -> String {
-    format!(
-        "{}: each row must have the sharding key of its row in {}, as all sampled rows do.",
-        key.name, key.table.table
-    )
-}
-
-/// Explains why a foreign key that would cross shards is declared NOT ENFORCED.
-fn unenforced_comment(key: &ForeignKey, is_candidate: bool) -> String {
+/// Explains the declaration of a foreign key that lacks the sharding key.
+fn key_comment(key: &ForeignKey, mode: ForeignKeyMode, is_colocatable: bool) -> String {
     let name = &key.name;
     let parent = &key.table.table;
+    if mode == ForeignKeyMode::Colocated {
+        return format!(
+            "{name}: each row must have the sharding key of its row in {parent}. No sampled row differs."
+        );
+    }
     let mut comment =
         format!("{name} is no longer enforced: its rows in {parent} may be on other shards.");
-    if is_candidate {
+    if is_colocatable {
         comment += " Declare it COLOCATED instead if both rows always have the same sharding key.";
     }
-    // Only the user may give up a cascade; until then it is an obstacle.
-    if key.changes_rows() {
+    if mode == ForeignKeyMode::NotEnforcedWithoutCascade {
+        comment += " Its CASCADE or SET NULL no longer runs: the application must change these rows itself.";
+    } else if key.changes_rows() {
         comment += " Add WITHOUT CASCADE once the application no longer relies on its referential actions.";
     }
     comment
 }
 
-/// Explains why a large table has no possible sharding key.
+/// Explains why a table has no possible sharding key.
 fn missing_key(node: &TableNode) -> String {
     let name = &node.table.name;
     let definition = &node.table.definition;
     let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
     match primary.map(|key| sharding_key(definition, &key.columns)) {
-        None => format!("{name} is large, but has no primary key: add one to shard it"),
+        None => format!("{name} cannot be sharded, because it has no primary key: add one"),
         Some(Err(why)) => {
-            format!("{name} is large, but its primary key cannot be a sharding key: {why}")
+            format!("{name} cannot be sharded by its primary key: {why}")
         }
-        Some(Ok(_)) => format!("{name} is large, but no sharding key was found: choose one"),
+        Some(Ok(_)) => format!("no sharding key was found for {name}: choose one"),
     }
 }

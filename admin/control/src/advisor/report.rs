@@ -36,7 +36,20 @@ impl Script {
                 self.line("--");
                 self.comment("", heading);
             }
-            self.comment("  * ", &item);
+            self.item(&item);
+        }
+    }
+
+    /// Writes a list item. Its indented lines are statements to copy, and are not wrapped.
+    fn item(&mut self, text: &str) {
+        let mut lines = text.lines();
+        self.comment("  * ", lines.next().unwrap_or_default());
+        for line in lines {
+            if line.starts_with(' ') {
+                self.line(&format!("--     {}", line.replace(char::is_control, " ")));
+            } else {
+                self.comment("    ", line);
+            }
         }
     }
 }
@@ -89,8 +102,8 @@ fn workload(out: &mut Script, forecast: &WorkloadForecast) {
         out.line("--");
         out.comment(
             "",
-            "Workload: no statements are recorded. Run the application through the proxies and repeat this \
-             command to see how many would stay on one shard.",
+            "Workload: no statements are recorded. Pass a query log with --log, or run the application \
+             through the proxies, to see how many would stay on one shard.",
         );
         return;
     }

@@ -1,41 +1,20 @@
 //! The tables of a database with their relationships and possible sharding keys, derived from foreign keys,
 //! column names and sizes.
 
-use catalog::definition::Column;
+use super::evidence::{Motive, TableEvidence, primary_key};
+use super::naming::{is_audit_column, is_form_of, is_lookup_name, is_tenant_name, stem, suffixes};
+use catalog::definition::{Column, ForeignKey};
 use catalog::{KeyType, SameName, Table};
 use schema::key::sharding_key;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Row count from which a table is worth sharding, whatever the size of the others.
-const LARGE_ROWS: u64 = 100_000;
-/// Row count below which a table is never worth sharding for its own sake.
-const SMALL_ROWS: u64 = 500;
-/// Between these counts, a table is large if the largest one has at most this many times its rows.
-const LARGEST_RATIO: u64 = 100;
 /// Fewer key values than this cannot be spread evenly.
 const KEY_VALUES_MIN: u64 = 16;
+/// With fewer tenants than this, an application does not really use its tenant key.
+pub(super) const TENANTS_MIN: u64 = 4;
 /// Limit on the references followed from one column, which may form a cycle.
 const DEPTH_MAX: usize = 8;
-/// Singular nouns that end the names of tables with a short, fixed list of values.
-const LOOKUP_NOUNS: [&str; 16] = [
-    "category",
-    "config",
-    "country",
-    "currency",
-    "kind",
-    "language",
-    "locale",
-    "migration",
-    "permission",
-    "plan",
-    "region",
-    "role",
-    "setting",
-    "state",
-    "status",
-    "type",
-];
 
 /// What the values of a key column identify. Tables that are sharded by one entity form a table group.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,22 +30,32 @@ pub(super) enum Entity {
 pub(super) struct KeyCandidate {
     pub column: String,
     pub entity: Entity,
+    /// True if many rows may lack a value. They would all be on one shard.
+    pub is_optional: bool,
+}
+
+/// A reference from one table to another, or to itself.
+#[derive(Debug)]
+pub(super) struct Relationship {
+    pub parent: usize,
+    /// The foreign key that the servers enforce, if any.
+    pub key: Option<ForeignKey>,
 }
 
 /// A table and its relationships. Other tables are given by their position in the graph.
 #[derive(Debug)]
 pub(super) struct TableNode {
     pub table: Arc<Table>,
-    pub rows: u64,
-    pub is_large: bool,
-    /// Columns of the primary key first.
+    /// See [`TableEvidence`] for these four fields.
+    pub rows: Option<u64>,
+    pub motive: Option<Motive>,
+    pub is_lookup: bool,
+    pub is_static: bool,
+    /// Columns of the primary key first, and optional ones last.
     pub candidates: Vec<KeyCandidate>,
-    /// The other tables that foreign keys reference.
-    pub declared_parents: BTreeSet<usize>,
-    /// The other tables that foreign keys or column names reference.
-    pub parents: BTreeSet<usize>,
-    /// The tables that have this one among their `parents`.
-    pub children: Vec<usize>,
+    pub references: Vec<Relationship>,
+    /// The other tables that reference this one.
+    pub children: BTreeSet<usize>,
 }
 
 impl TableNode {
@@ -74,102 +63,160 @@ impl TableNode {
     pub(super) fn candidate_for(&self, entity: &Entity) -> Option<usize> {
         self.candidates.iter().position(|c| c.entity == *entity)
     }
+
+    /// Returns the column that identifies `entity` in every row.
+    pub(super) fn required_column(&self, entity: &Entity) -> Option<&String> {
+        let candidate = &self.candidates[self.candidate_for(entity)?];
+        (!candidate.is_optional).then_some(&candidate.column)
+    }
+
+    /// True if the table has one row for each value of `entity`.
+    pub(super) fn is_identified_by(&self, entity: &Entity) -> bool {
+        let column = self.required_column(entity);
+        let mut keys = self.table.definition.unique_keys.iter();
+        keys.any(|key| matches!(&key.columns[..], [only] if Some(only) == column))
+    }
+
+    /// True if the table's primary key has several columns, and the first identifies `entity`.
+    fn is_keyed_under(&self, entity: &Entity) -> bool {
+        let column = self.required_column(entity);
+        matches!(primary_key(&self.table), [first, _, ..] if Some(first) == column)
+    }
 }
 
 /// The base tables of a database, ordered by name.
 #[derive(Debug)]
 pub(super) struct SchemaGraph {
     pub tables: Vec<TableNode>,
-    /// False if all tables are nearly empty, so that only names and relationships tell which will grow.
-    pub has_sizes: bool,
-    /// The entities that are fit to shard by, with the tables that have a column for them.
-    pub entities: BTreeMap<Entity, Vec<usize>>,
+    /// The entities that divide most of the schema, so that related rows have the same value.
+    pub tenants: BTreeSet<Entity>,
 }
 
 impl SchemaGraph {
-    /// Builds the graph of tables with their estimated row counts.
-    pub(super) fn of(sized: &[(Arc<Table>, u64)]) -> SchemaGraph {
-        let tables: Vec<&Table> = sized.iter().map(|(table, _)| &**table).collect();
-        let largest = sized.iter().map(|(_, rows)| *rows).max().unwrap_or(0);
+    pub(super) fn of(evidence: &[TableEvidence]) -> SchemaGraph {
+        let tables: Vec<&Table> = evidence.iter().map(|e| &*e.table).collect();
         let references = References::of(&tables);
-        let node = |(at, (table, rows)): (usize, &(Arc<Table>, u64))| {
-            let keys = table.definition.foreign_keys.iter();
-            let declared = keys.filter_map(|k| tables.iter().position(|t| t.name == k.table));
-            let declared_parents: BTreeSet<usize> = declared.filter(|p| *p != at).collect();
-            let named = references.0[at].values().map(|(parent, _)| *parent);
-            TableNode {
-                table: table.clone(),
-                rows: *rows,
-                is_large: *rows >= LARGE_ROWS || *rows >= SMALL_ROWS.max(largest / LARGEST_RATIO),
-                candidates: references.candidates(&tables, at),
-                parents: named.chain(declared_parents.iter().copied()).collect(),
-                declared_parents,
-                children: Vec::new(),
-            }
+        let node = |(at, evidence): (usize, &TableEvidence)| TableNode {
+            table: evidence.table.clone(),
+            rows: evidence.rows,
+            motive: evidence.motive,
+            is_lookup: evidence.is_lookup,
+            is_static: evidence.is_static,
+            candidates: references.candidates(&tables, at),
+            references: references.relationships(&tables, at),
+            children: BTreeSet::new(),
         };
         let mut graph = SchemaGraph {
-            tables: sized.iter().enumerate().map(node).collect(),
-            has_sizes: largest >= SMALL_ROWS,
-            entities: BTreeMap::new(),
+            tables: evidence.iter().enumerate().map(node).collect(),
+            tenants: BTreeSet::new(),
         };
         for child in 0..graph.tables.len() {
-            for parent in graph.tables[child].parents.clone() {
-                graph.tables[parent].children.push(child);
+            let parents = graph.tables[child].references.iter().map(|r| r.parent);
+            for parent in Vec::from_iter(parents.filter(|p| *p != child)) {
+                graph.tables[parent].children.insert(child);
             }
         }
-        if !graph.has_sizes {
-            graph.guess_large_tables();
-        }
-        graph.entities = graph.fit_entities();
+        let tenants = graph.entities().into_iter().filter(|e| graph.is_tenant(e));
+        graph.tenants = tenants.cloned().collect();
+        graph.mark_growing_tables();
         graph
     }
 
-    fn guess_large_tables(&mut self) {
+    /// Returns the entities with many values that the tables which need sharding have columns for.
+    pub(super) fn entities(&self) -> BTreeSet<&Entity> {
+        let all = self.wanted().flat_map(|node| &node.candidates);
+        let has_values = |entity: &&Entity| match entity {
+            Entity::Name(name) => !is_lookup_name(name),
+            Entity::Column(root, _) => {
+                let root = &self.tables[*root];
+                let rows = root.rows.unwrap_or(u64::MAX);
+                let has_rows =
+                    rows >= KEY_VALUES_MIN || rows >= TENANTS_MIN && self.is_tenant(entity);
+                root.motive.is_some() || has_rows && !root.is_lookup
+            }
+        };
+        all.map(|c| &c.entity).filter(has_values).collect()
+    }
+
+    /// Returns the tables that need sharding for their own sake.
+    pub(super) fn wanted(&self) -> impl Iterator<Item = &TableNode> {
+        self.tables.iter().filter(|node| node.motive.is_some())
+    }
+
+    /// A tenant is known by its name, or by leading the primary keys of most tables.
+    fn is_tenant(&self, entity: &Entity) -> bool {
+        let name = match entity {
+            Entity::Name(name) => name.clone(),
+            Entity::Column(root, _) => self.tables[*root].table.name.table.to_lowercase(),
+        };
+        let members = self.wanted().filter(|t| t.candidate_for(entity).is_some());
+        let keyed = self.tables.iter().filter(|t| t.is_keyed_under(entity));
+        is_tenant_name(&name) && 2 * members.count() >= self.wanted().count()
+            || 2 * keyed.count() > self.tables.len()
+    }
+
+    /// A table grows with the tenants and with the tables that it references, however small it is now.
+    fn mark_growing_tables(&mut self) {
         for node in &mut self.tables {
-            let is_shared = |c: &KeyCandidate| matches!(c.entity, Entity::Name(_));
-            let is_related = !node.children.is_empty()
-                || !node.parents.is_empty()
-                || node.candidates.iter().any(is_shared);
-            node.is_large = is_related && !is_lookup_table(&node.table);
+            node.is_static &= self.tenants.iter().all(|e| node.candidate_for(e).is_none());
+        }
+        let growing = (0..self.tables.len()).filter(|at| !self.tables[*at].is_static);
+        for at in self.with_descendants(growing.collect()) {
+            self.tables[at].is_static = false;
         }
     }
 
-    fn fit_entities(&self) -> BTreeMap<Entity, Vec<usize>> {
-        let mut all: BTreeMap<Entity, Vec<usize>> = BTreeMap::new();
-        for (at, node) in self.tables.iter().enumerate() {
-            for candidate in &node.candidates {
-                let members = all.entry(candidate.entity.clone()).or_default();
-                if members.last() != Some(&at) {
-                    members.push(at);
-                }
-            }
-        }
-        let large = self.tables.iter().filter(|t| t.is_large).count();
-        all.retain(|entity, members| {
-            // A tenant is known by its column in most large tables.
-            let covered = members.iter().filter(|m| self.tables[**m].is_large).count();
-            let is_tenant = covered >= 2 && 2 * covered >= large;
-            match entity {
-                Entity::Name(name) => is_tenant && !is_lookup_name(stem(name).unwrap_or(name)),
-                Entity::Column(root, _) => {
-                    let root = &self.tables[*root];
-                    let has_values = !self.has_sizes || root.rows >= KEY_VALUES_MIN;
-                    root.is_large || is_tenant && has_values && !is_lookup_table(&root.table)
-                }
-            }
-        });
-        all
+    /// True if the schema alone gives a reason to shard by one of the [`entities`](Self::entities).
+    pub(super) fn suggests(&self, entity: &Entity) -> bool {
+        let members = self
+            .wanted()
+            .filter(|t| t.required_column(entity).is_some());
+        let members = Vec::from_iter(members);
+        let is_shared = members.len() >= 2 && 2 * members.len() >= self.wanted().count();
+        let is_owner = |node: &&TableNode| {
+            let parents = node.references.iter().map(|r| r.parent);
+            let parents = Vec::from_iter(parents.filter(|p| !self.tables[*p].is_static));
+            node.is_keyed_under(entity)
+                || matches!(entity, Entity::Column(root, _) if parents == [*root])
+        };
+        let is_static = matches!(entity, Entity::Column(root, _) if self.tables[*root].is_static);
+        self.tenants.contains(entity)
+            || matches!(entity, Entity::Column(root, _) if self.tables[*root].motive.is_some())
+            || !is_static && (is_shared || members.iter().any(is_owner))
     }
 
-    /// Counts the tables that reference a table, directly or through others.
-    pub(super) fn descendants(&self, root: usize) -> usize {
-        let mut found = BTreeSet::from([root]);
-        let mut pending = vec![root];
+    /// True if `entity` is a unique key of a table that needs sharding, so that it surely has many values.
+    pub(super) fn identifies_wanted_rows(&self, entity: &Entity) -> bool {
+        self.wanted().any(|node| node.is_identified_by(entity))
+    }
+
+    /// Returns the entity that leads a table's primary key and identifies a table that needs sharding, as an
+    /// order does for its lines.
+    pub(super) fn owner_of(&self, at: usize) -> Option<&Entity> {
+        let node = &self.tables[at];
+        let first = node.candidates.first().map(|c| &c.entity);
+        first.filter(|entity| node.is_keyed_under(entity) && self.identifies_wanted_rows(entity))
+    }
+
+    /// False if a table would leave its [owner](Self::owner_of) for an entity that may have few values, as
+    /// order lines would for their products.
+    pub(super) fn may_shard_by(&self, at: usize, entity: &Entity) -> bool {
+        let Some(owner) = self.owner_of(at) else {
+            return true;
+        };
+        let mut owners = self.wanted().filter(|node| node.is_identified_by(owner));
+        let can_owner_follow = owners.any(|node| node.candidate_for(entity).is_some());
+        can_owner_follow || self.tenants.contains(entity) || self.identifies_wanted_rows(entity)
+    }
+
+    /// Adds the tables that reference the given ones, directly or through others.
+    pub(super) fn with_descendants(&self, mut found: BTreeSet<usize>) -> BTreeSet<usize> {
+        let mut pending = Vec::from_iter(found.iter().copied());
         while let Some(parent) = pending.pop() {
             let children = self.tables[parent].children.iter().copied();
             pending.extend(children.filter(|child| found.insert(*child)));
         }
-        found.len() - 1
+        found
     }
 }
 
@@ -192,6 +239,23 @@ impl References {
         References(tables.iter().enumerate().map(of_table).collect())
     }
 
+    fn relationships(&self, tables: &[&Table], at: usize) -> Vec<Relationship> {
+        let enforced = |key: &ForeignKey| {
+            Some(Relationship {
+                parent: tables.iter().position(|t| t.name == key.table)?,
+                key: Some(key.clone()),
+            })
+        };
+        let keys = tables[at].definition.foreign_keys.iter();
+        let mut all: Vec<Relationship> = keys.filter_map(enforced).collect();
+        for parent in self.0[at].values().map(|(parent, _)| *parent) {
+            if all.iter().all(|known| known.parent != parent) {
+                all.push(Relationship { parent, key: None });
+            }
+        }
+        all
+    }
+
     fn candidates(&self, tables: &[&Table], at: usize) -> Vec<KeyCandidate> {
         let table = tables[at];
         let candidate = |column: &Column| {
@@ -212,23 +276,24 @@ impl References {
             } else {
                 return None;
             };
-            let column = column.name.clone();
-            Some(KeyCandidate { column, entity })
+            Some(KeyCandidate {
+                column: column.name.clone(),
+                entity,
+                is_optional: column.nullable,
+            })
         };
-        // Rows without a value would all go to one shard.
-        let columns = table.definition.columns.iter();
-        let usable = columns.filter(|c| !c.nullable && key_type(table, &c.name).is_some());
+        let place = |name: &str| primary_key(table).iter().position(|p| p.is_name(name));
+        let is_usable = |c: &&Column| {
+            // An id that defaults to the empty string belongs to a feature that may be unused.
+            let is_incidental =
+                c.default.as_deref() == Some("''") || is_audit_column(&c.name.to_lowercase());
+            key_type(table, &c.name).is_some() && (place(&c.name).is_some() || !is_incidental)
+        };
+        let usable = table.definition.columns.iter().filter(is_usable);
         let mut all: Vec<_> = usable.filter_map(candidate).collect();
-        let place = |c: &KeyCandidate| primary_key(table).iter().position(|p| p.is_name(&c.column));
-        all.sort_by_key(|c| place(c).unwrap_or(usize::MAX));
+        all.sort_by_key(|c| (c.is_optional, place(&c.column).unwrap_or(usize::MAX)));
         all
     }
-}
-
-fn primary_key(table: &Table) -> &[String] {
-    let mut keys = table.definition.unique_keys.iter();
-    let primary = keys.find(|k| k.name == "PRIMARY");
-    primary.map_or(&[], |k| &k.columns)
 }
 
 /// Returns the column that best identifies a table's rows.
@@ -259,7 +324,8 @@ fn declared(tables: &[&Table], table: &Table, column: &Column) -> Option<(usize,
     })
 }
 
-/// Finds the table that a column is named after, as in `user_id`, `owner_user_id`, `repo_id` or `rev_page`.
+/// Finds the table that a column is named after, as in `user_id`, `owner_user_id`, `repo_id` or `rev_page`,
+/// or whose key it is named after, as `d_w_id` is after `w_id`.
 fn named(
     tables: &[&Table],
     names: &[String],
@@ -269,52 +335,33 @@ fn named(
     let name = column.name.to_lowercase();
     let kind = key_type(table, &column.name)?;
     let whole = stem(&name).or(matches!(kind, KeyType::Integer { .. }).then_some(name.as_str()))?;
-    let tails = whole.match_indices('_').map(|(at, _)| &whole[at + 1..]);
-    let mut nouns = std::iter::once(whole).chain(tails);
-    let exact = nouns.find_map(|noun| names.iter().position(|t| is_form_of(t, noun)));
-    let abbreviated = || {
-        let is_longer = |t: &&String| {
-            t.strip_prefix(whole)
-                .is_some_and(|rest| !rest.contains('_'))
-        };
-        let mut found = names.iter().enumerate().filter(|(_, t)| is_longer(t));
-        let only = found.next().filter(|_| found.next().is_none());
-        let is_id = stem(&name).is_some_and(|stem| stem.len() >= 4);
-        only.map(|(at, _)| at).filter(|_| is_id)
+    let exact = suffixes(whole).find_map(|noun| names.iter().position(|t| is_form_of(t, noun)));
+    let only = |matches: &dyn Fn(usize) -> bool| {
+        let mut found = (0..tables.len()).filter(|at| matches(*at));
+        found.next().filter(|_| found.next().is_none())
     };
-    let parent = exact.or_else(abbreviated)?;
-    let [id] = primary_key(tables[parent]) else {
-        return None;
+    let abbreviated = || {
+        let mut nouns = suffixes(stem(&name)?).filter(|noun| noun.len() >= 4);
+        nouns.find_map(|noun| {
+            only(&|at| {
+                names[at]
+                    .strip_prefix(noun)
+                    .is_some_and(|rest| !rest.contains('_'))
+            })
+        })
+    };
+    let by_key = || {
+        let mut ids = suffixes(&name).filter(|id| stem(id).is_some());
+        ids.find_map(|id| only(&|at| matches!(primary_key(tables[at]), [key] if key.is_name(id))))
+    };
+    let parent = exact.or_else(by_key).or_else(abbreviated)?;
+    let id = match primary_key(tables[parent]) {
+        [id] => id,
+        _ => {
+            &own_key(tables[parent])
+                .filter(|own| own.auto_increment)?
+                .name
+        }
     };
     (key_type(tables[parent], id) == Some(kind)).then(|| (parent, id.to_lowercase()))
-}
-
-/// Returns `user` for `user_id` and `userid`.
-fn stem(column: &str) -> Option<&str> {
-    let stem = column.strip_suffix("id")?;
-    // Words such as `paid`, `uuid` and `valid` are not ids.
-    let joined = Some(stem).filter(|s| s.len() >= 4);
-    stem.strip_suffix('_').or(joined)
-}
-
-/// True if `name` is the singular or plural of `noun`.
-fn is_form_of(name: &str, noun: &str) -> bool {
-    let is_ies = |root| name.strip_suffix("ies") == Some(root);
-    matches!(name.strip_prefix(noun), Some("" | "s" | "es"))
-        || noun.strip_suffix('y').is_some_and(is_ies)
-}
-
-fn is_lookup_name(name: &str) -> bool {
-    let last = name.rsplit('_').next().unwrap_or(name);
-    LOOKUP_NOUNS.iter().any(|noun| is_form_of(last, noun))
-}
-
-/// True if a table's name or key suggests a short list of values.
-fn is_lookup_table(table: &Table) -> bool {
-    let is_narrow = |c: &Column| {
-        let narrow = ["tinyint", "smallint", "char(1)", "char(2)", "char(3)"];
-        narrow.iter().any(|t| c.data_type.starts_with(t))
-    };
-    is_lookup_name(&table.name.table.to_lowercase())
-        || primary_key(table).len() == 1 && own_key(table).is_some_and(is_narrow)
 }

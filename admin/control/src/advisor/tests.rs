@@ -87,12 +87,13 @@ fn advice_for(
     let recorded = |(count, text): &(u64, &str)| RecordedDigest {
         database: "d".into(),
         text: text.to_string(),
+        is_truncated: false,
         count: *count,
     };
     let digests = digests.iter().map(recorded).collect();
     let workload = Workload::of(&catalog, Flavor::default(), "d", digests);
-    let graph = SchemaGraph::of(&sized);
-    let choices = chooser::choose(&catalog, &graph, &workload);
+    let graph = SchemaGraph::of(&evidence::weigh(&sized, &workload, &[]));
+    let choices = chooser::choose(&catalog, &graph, &workload, Cascades::Keep);
     let mut later = catalog.clone();
     for (choice, node) in choices.iter().zip(&graph.tables) {
         later.insert_table(choice.apply(&catalog, node));
@@ -108,7 +109,7 @@ fn advice_for(
         .into_iter()
         .filter(|_| colocated);
     let confirmed: ColocatedKeys = confirmed.map(|c| (c.child, c.key.name)).collect();
-    proposal.describe(&confirmed, &mut advice);
+    proposal.describe(&confirmed, Cascades::Keep, &mut advice);
     advice
 }
 
@@ -128,21 +129,48 @@ const BANK: [(&str, u64, &str); 6] = [
 
 #[test]
 fn foreign_keys_and_sizes_suffice() {
-    let mut expected = [
+    let expected = [
         "countries REFERENCE",
+        "accounts HASH (id) FOREIGN KEY (customer_id) NOT ENFORCED",
+        "payments HASH (account_id) WITH accounts",
         "customers HASH (id)",
-        "accounts HASH (customer_id) WITH customers",
         "journal HASH (id)",
-        "payments HASH (account_id) FOREIGN KEY (account_id) NOT ENFORCED",
         "settings SINGLE",
-    ]
-    .to_vec();
+    ];
     assert_eq!(rules(&advice_for(&BANK, &[], false)), expected);
-    // Without sizes, nothing shows that the journal will grow.
-    let empty = BANK.map(|(name, _, columns)| (name, 0, columns));
-    expected.remove(3);
-    expected.insert(4, "journal SINGLE");
-    assert_eq!(rules(&advice_for(&empty, &[], false)), expected);
+}
+
+#[test]
+fn only_static_parents_become_reference_tables() {
+    let tables = [
+        ("payments", 90_000, "id office_id>offices batch_id>batches"),
+        ("offices", 2, "id"),
+        ("batches", 2, "id"),
+        ("journal", 30, "id office_id>offices"),
+        ("permissions", 2_000, "id"),
+    ];
+    let expected = [
+        "offices REFERENCE",
+        "payments HASH (id) FOREIGN KEY (batch_id) NOT ENFORCED",
+        "batches SINGLE",
+        "journal SINGLE",
+        "permissions SINGLE",
+    ];
+    let digests = [(1, "INSERT INTO batches VALUES (?)")];
+    assert_eq!(rules(&advice_for(&tables, &digests, false)), expected);
+}
+
+#[test]
+fn a_key_that_keeps_a_cascade_is_preferred() {
+    let tables = [
+        ("posts", 20_000, "id"),
+        ("users", 50_000, "id"),
+        ("votes", 90_000, "id user_id>users post_id>>posts"),
+    ];
+    assert_eq!(
+        rules(&advice_for(&tables, &[], false))[1],
+        "votes HASH (post_id) WITH posts FOREIGN KEY (user_id) NOT ENFORCED"
+    );
 }
 
 #[test]
@@ -186,7 +214,7 @@ fn the_workload_overrides_the_schema() {
     let digests = [
         (
             700,
-            "SELECT * FROM accounts a JOIN payments p ON p.account_id = a.id WHERE a.id = ?",
+            "SELECT * FROM customers c JOIN accounts a ON a.customer_id = c.id WHERE c.id = ?",
         ),
         (100, "INSERT INTO payments(account_id, ref) VALUES (?, ...)"),
         (100, "SELECT * FROM journal WHERE id IN (?, ...)"),
@@ -199,8 +227,8 @@ fn the_workload_overrides_the_schema() {
     let advice = advice_for(&BANK, &digests, false);
     let rules = rules(&advice);
     for expected in [
-        "accounts HASH (id) FOREIGN KEY (customer_id) NOT ENFORCED",
-        "payments HASH (account_id) WITH accounts",
+        "accounts HASH (customer_id) WITH customers",
+        "payments HASH (account_id) FOREIGN KEY (account_id) NOT ENFORCED",
         "settings REFERENCE",
     ] {
         assert!(rules.iter().any(|rule| rule == expected), "{rules:?}");

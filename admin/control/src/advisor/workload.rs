@@ -1,6 +1,8 @@
 //! Plans recorded statement digests against a hypothetical catalog, to see which would stay on one shard.
 
-use admin_types::advice::{StatementForecast, WorkloadForecast};
+use admin_types::advice::{
+    ADVICE_DIGESTS_MAX, RecordedDigest, StatementForecast, WorkloadForecast,
+};
 use catalog::{Catalog, TableName};
 use router::bind::args::collation_weights::TextKeyCache;
 use router::bind::args::{ParamRef, StringEncoding};
@@ -12,8 +14,8 @@ use router::{
 use schema::hypothetical::PlanCost;
 use sql::insert::InsertSource;
 use sql::{Flavor, LexMode, Lexed, Statement, TokenKind};
-use stats::DISPLAY_BYTES_MAX;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 /// Number of statements that a forecast lists.
 const BUSIEST_MAX: usize = 10;
@@ -25,14 +27,18 @@ const SAMPLE_VALUES: [ParamRef<'static>; 4] = [
     ParamRef::Binary(b"0123456789abcdef"),
 ];
 
-/// A statement digest as the proxies record it.
-#[derive(Debug, Clone)]
-pub(super) struct RecordedDigest {
-    /// The current database; empty for none.
-    pub database: String,
-    pub text: String,
-    /// Number of successful executions.
-    pub count: u64,
+/// The executions that write to a table.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct WriteCounts {
+    pub inserts: u64,
+    pub updates: u64,
+    pub deletes: u64,
+}
+
+impl WriteCounts {
+    pub(super) fn total(&self) -> u64 {
+        self.inserts + self.updates + self.deletes
+    }
 }
 
 /// How far a statement reaches, from best to worst.
@@ -59,6 +65,7 @@ pub(super) struct SampleStatement {
 pub(super) struct Workload {
     /// The most frequent first.
     pub statements: Vec<SampleStatement>,
+    pub writes: BTreeMap<TableName, WriteCounts>,
     flavor: Flavor,
     truncated: u64,
 }
@@ -72,15 +79,25 @@ impl Workload {
         mut digests: Vec<RecordedDigest>,
     ) -> Workload {
         digests.sort_by_cached_key(|d| (Reverse(d.count), d.text.clone(), d.database.clone()));
+        digests.truncate(ADVICE_DIGESTS_MAX);
         let mut out = Workload {
             statements: Vec::new(),
+            writes: BTreeMap::new(),
             flavor,
             truncated: 0,
         };
         for digest in digests.into_iter().filter(|d| d.count > 0) {
+            // A truncated digest may end within a quoted name, but still tells which table it writes.
+            let head = digest.text.rsplit_once(',').filter(|_| digest.is_truncated);
+            let text = head.map_or(digest.text.as_str(), |(head, _)| head);
             // A digest shows only the first item of a list.
-            let sql = digest.text.replace("/*+ ... */", "");
+            let sql = text.replace("/*+ ... */", "");
             let sql = sql.replace("?, ...", "?, ?").replace("), ...", "), (?, ?)");
+            // The sample values are meant for keys.
+            let sql = sql
+                .replace("LIMIT ?, ?", "LIMIT ?")
+                .replace(" OFFSET ?", "");
+            let sql = sql.replace("LIMIT ?", "LIMIT 10");
             let Ok(lexed) = Lexed::new(sql.as_bytes(), LexMode::default(), flavor) else {
                 let is_ours = digest.database == database;
                 out.truncated += if is_ours { digest.count } else { 0 };
@@ -98,7 +115,16 @@ impl Workload {
                 Statement::Query | Statement::Insert(_) | Statement::Update | Statement::Delete
             );
             let is_ours = planned.tables.iter().any(|t| t.database == database);
-            let is_truncated = sample.digest.text.len() > DISPLAY_BYTES_MAX;
+            if let Some(target) = planned.tables.first().filter(|t| t.database == database) {
+                let writes = out.writes.entry(target.clone()).or_default();
+                match planned.statement {
+                    Statement::Insert(_) => writes.inserts += sample.digest.count,
+                    Statement::Update => writes.updates += sample.digest.count,
+                    Statement::Delete => writes.deletes += sample.digest.count,
+                    _ => {}
+                }
+            }
+            let is_truncated = sample.digest.is_truncated;
             if is_dml && is_truncated && (is_ours || sample.digest.database == database) {
                 out.truncated += sample.digest.count;
             } else if is_dml && is_ours {

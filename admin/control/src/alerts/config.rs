@@ -16,7 +16,7 @@ pub struct AlertsConfig {
     pub pending_period_s: OnlineValue,
     /// Threshold for the percentage of failing statements.
     pub error_percent: OnlineValue,
-    /// Threshold for the lag of a replica.
+    /// Threshold for the lag of a replica or the change stream.
     pub replica_lag_s: OnlineValue,
     /// Threshold for the age of the last restore point, while binlogs are archived.
     pub restore_point_s: OnlineValue,
@@ -24,6 +24,8 @@ pub struct AlertsConfig {
     pub backup_days: u64,
     /// Threshold for the usage of an instance's disk.
     pub disk_percent: u64,
+    /// Threshold for the time that a session is idle in a transaction.
+    pub idle_transaction_s: u64,
     /// Interval between inspections, whose critical findings (full disks, lagging nodes) raise alerts.
     pub inspect_minutes: u64,
 }
@@ -39,6 +41,7 @@ impl Default for AlertsConfig {
             restore_point_s: crate::backups::RESTORE_POINT_S.into(),
             backup_days: crate::backups::BACKUP_DAYS,
             disk_percent: crate::disks::USED_PERCENT_WARNING,
+            idle_transaction_s: 60,
             inspect_minutes: 10,
         }
     }

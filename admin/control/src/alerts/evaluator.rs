@@ -5,9 +5,10 @@ use super::disk_watch::DiskWatch;
 use super::inspections::Inspections;
 use crate::Cluster;
 use crate::alert_state::AlertCondition;
+use crate::status_board::CURRENT_MS;
 use admin_types::counters::CounterList;
 use meta_client::clock::now_ms;
-use peers::call::{FAILING_TASK, UNORDERED_IDS};
+use peers::call::{FAILING_TASK, IDLE_TRANSACTION_S, UNORDERED_IDS};
 use shard::HealthStatus;
 use stats::LoadTotals;
 use std::collections::BTreeMap;
@@ -17,6 +18,8 @@ use std::sync::Arc;
 const SLOW_STATEMENTS_MIN: u64 = 60;
 /// Age from which an in-doubt transaction is reported.
 const IN_DOUBT_MS: u64 = 5_000;
+/// Idle transactions that get an alert each.
+const IDLE_TRANSACTIONS_MAX: usize = 5;
 /// Age from which an unfinished job is reported.
 const JOB_STUCK_MS: u64 = 3_600_000;
 /// Name prefix of the counter of statements waiting for a connection; the shard name follows.
@@ -59,6 +62,7 @@ impl Evaluator {
         load(cluster, config, &mut out).await;
         in_doubt(&counters, &mut out);
         pools(&counters, &mut out);
+        out.extend(idle_transactions(cluster, config, &counters).await);
         out.extend(overload(cluster));
         jobs(cluster, &mut out).await;
         backups(cluster, config, now_ms, &mut out).await;
@@ -66,6 +70,11 @@ impl Evaluator {
         for t in &mut out {
             t.pending_ms += config.pending_period_s.get() * 1_000;
         }
+        out.extend(crate::change_stream::status::alert(
+            cluster,
+            config.replica_lag_s.get(),
+            config.pending_period_s.get(),
+        ));
         tasks(&counters, &mut out);
         unordered_ids(&counters, &mut out);
         let found = self.inspections.critical(cluster, config, now_ms).await;
@@ -133,9 +142,17 @@ fn replication(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
         for problem in &report.problems {
             let kind = problem.kind;
             let subject = problem.subject(shard);
+            let mut text = problem.text.clone();
+            if kind == ha::ProblemKind::ReplicaLagging
+                && let Some(replica) = problem.instance.and_then(|id| shard.instance(id))
+                && let Some(status) = cluster.status.recent(&replica.name, CURRENT_MS)
+                && let Some(applier) = status.applier
+            {
+                text = text.replacen("; ", &format!("; its applier {applier}; "), 1);
+            }
             out.push(AlertCondition {
                 critical: kind.is_critical(),
-                ..warning(kind.name(), subject, &problem.text)
+                ..warning(kind.name(), subject, text)
             });
         }
     }
@@ -166,6 +183,35 @@ fn pools(counters: &CounterList, out: &mut Vec<AlertCondition>) {
         );
         out.push(warning("PoolExhausted", format!("shard {shard}"), text));
     }
+}
+
+/// Reports the longest idle transactions. Sessions are listed only if there is one.
+async fn idle_transactions(
+    cluster: &Cluster,
+    config: &AlertsConfig,
+    counters: &CounterList,
+) -> Vec<AlertCondition> {
+    let limit_s = config.idle_transaction_s;
+    let mut proxies = counters.proxies.iter();
+    if limit_s == 0 || proxies.all(|p| p.counts.get(IDLE_TRANSACTION_S) < Some(&limit_s)) {
+        return Vec::new();
+    }
+    let mut sessions = cluster.proxies.sessions().await.sessions;
+    sessions.retain(|s| s.last_statement.is_some() && s.seconds >= limit_s);
+    sessions.sort_by_key(|s| (std::cmp::Reverse(s.seconds), s.id));
+    let alerts = sessions.into_iter().take(IDLE_TRANSACTIONS_MAX).map(|s| {
+        let text = format!(
+            "{} from {} has been idle in a transaction for {}, after `{}`; its locks and snapshot stay until \
+             it commits or is killed",
+            s.user,
+            s.host,
+            stats::formatting::span(s.seconds),
+            // Alerts leave the cluster.
+            sampling::Literals::Hidden.display(&s.last_statement.unwrap_or_default())
+        );
+        warning("IdleTransaction", format!("session {}", s.id), text)
+    });
+    alerts.collect()
 }
 
 /// Background tasks that have panicked recently, on any proxy.
@@ -203,9 +249,9 @@ fn in_doubt(counters: &CounterList, out: &mut Vec<AlertCondition>) {
     let oldest = oldest.unwrap_or_default();
     if oldest > IN_DOUBT_MS {
         let text = format!(
-            "a transaction has been in doubt for {} s: its coordinator shard is unavailable, and its rows \
+            "a transaction has been in doubt for {}: its coordinator shard is unavailable, and its rows \
              stay locked until that shard is back",
-            oldest / 1_000
+            stats::formatting::millis(oldest)
         );
         out.push(warning("TransactionsInDoubt", "transactions", text));
     }

@@ -1,7 +1,8 @@
 //! Imports all tables of a database on one shard as unsharded tables. This is how a standalone server joins a
 //! cluster; its rows can be resharded online afterwards.
 
-use super::table::{ImportParams, import};
+use super::new_database::NewDatabase;
+use super::table::{ImportParams, import_into_database, snapshot_warning};
 use super::target::VerifyError;
 use super::view::is_self_contained;
 use crate::Cluster;
@@ -9,6 +10,7 @@ use crate::connection::connect;
 use crate::refusal::refused;
 use catalog::{ChangeResult, Placement, TableName};
 use meta_client::MetaError;
+use rebalance::preflight::external_server::read_obstacle;
 use schema::read;
 use sql::shard_by::{Rule, ShardBy};
 
@@ -36,11 +38,22 @@ pub(crate) async fn import_database(
     let handle = cluster.shards.shard_or_external(shard);
     let handle = handle.filter(|_| catalog.server_named(shard).is_some());
     let handle = handle.ok_or_else(|| refused(format!("there is no shard {shard}")))?;
-    let found = async {
-        let mut conn = connect(handle.privileged_login()).await?;
-        read::database(&mut conn, &request.name).await
-    };
-    let found = found.await.map_err(VerifyError::from)?;
+    let mut conn = connect(handle.privileged_login()).await.map_err(refused)?;
+    // Without these privileges, the server would silently hide some objects.
+    if catalog.external_server_named(shard).is_some()
+        && let Some(why) = read_obstacle(&mut conn).await.map_err(refused)?
+    {
+        return Err(refused(why));
+    }
+    let found = read::database(&mut conn, &request.name)
+        .await
+        .map_err(VerifyError::from)?;
+    if !catalog.databases.contains_key(&request.name) {
+        let mut database = NewDatabase::read(cluster, &mut conn, &request.name).await?;
+        if !request.dry_run && !found.is_empty() {
+            database.create(cluster, &request.who).await?;
+        }
+    }
     let found = found
         .into_iter()
         .map(|(table, info)| (table, info.definition.view));
@@ -64,6 +77,7 @@ pub(crate) async fn import_database(
         notes.push(format!("{name}: on {shard}"));
     }
     let imported = notes.len();
+    notes.extend(snapshot_warning(&catalog).filter(|_| imported > 0));
     let advice = "run CREATE OR REPLACE VIEW through a proxy to register it";
     notes.extend(
         views
@@ -144,16 +158,20 @@ async fn import_unsharded(
         who: request.who.clone(),
         dry_run: request.dry_run,
     };
-    Ok(import(cluster, one).await?.answer)
+    Ok(import_into_database(cluster, one).await?.answer)
 }
 
-/// Removes and returns a view that can be imported now. Views do not move from external servers.
+/// Removes and returns a view that can be imported now. Nobody can use an external server's views until
+/// resharding has checked and moved them.
 fn take_ready_view(
     cluster: &Cluster,
     shard: &str,
     views: &mut Vec<(TableName, String)>,
 ) -> Option<TableName> {
     let catalog = cluster.catalog();
+    if catalog.external_server_named(shard).is_some() {
+        return views.pop().map(|(name, _)| name);
+    }
     let shard = catalog.shard_named(shard)?.id;
     let at = views.iter().position(|(name, query)| {
         let others = views.iter().filter(|(other, _)| other != name);

@@ -5,6 +5,7 @@ use super::target::{OpenShards, TargetShard, VerifyError, quoted};
 use crate::Cluster;
 use crate::connection::connect;
 use crate::refusal::refused;
+use catalog::stream::StreamBarrier;
 use catalog::{
     Catalog, Change, ChangeResult, Command, JobLease, JobOrigin, JobState, NewJob, NewJobKind,
     Placement, Rejected, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
@@ -44,6 +45,23 @@ pub(crate) struct ImportParams {
 
 /// Imports a table. Fails with the reason if the table does not pass verification.
 pub(crate) async fn import(
+    cluster: &Cluster,
+    request: ImportParams,
+) -> Result<ImportResult, MetaError> {
+    let database = &request.name.database;
+    if !cluster.catalog().databases.contains_key(database) {
+        return Err(refused(format!(
+            "database {database} is not in the catalog: run CREATE DATABASE IF NOT EXISTS {database} through \
+             a proxy to register it"
+        )));
+    }
+    let mut result = import_into_database(cluster, request).await?;
+    result.notes.extend(snapshot_warning(&cluster.catalog()));
+    Ok(result)
+}
+
+/// Like [`import`], for a caller that has created the database, or would unless this were a dry run.
+pub(super) async fn import_into_database(
     cluster: &Cluster,
     request: ImportParams,
 ) -> Result<ImportResult, MetaError> {
@@ -110,14 +128,43 @@ pub(super) async fn run_job(
         cluster.meta.propose_as(&request.who, done, None).await?;
     }
     let notes = verified.notes();
+    let barrier = write_barrier(cluster, &verified.table, &targets).await?;
     let change = Change::FinishImport {
         job,
         table: Box::new((&verified.table).into()),
         next: verified.next,
+        barrier,
     };
     let answer = cluster.meta.submit(&request.who, change, None).await?;
     drop(verified);
     Ok(ImportResult { answer, notes })
+}
+
+/// Marks the point from which the change stream has the table, unless it is on an external server.
+async fn write_barrier(
+    cluster: &Cluster,
+    table: &Table,
+    targets: &[TargetShard],
+) -> Result<Option<StreamBarrier>, MetaError> {
+    let catalog = cluster.catalog();
+    let source = targets
+        .iter()
+        .find(|target| catalog.shards.contains_key(&target.id));
+    let Some(source) = source.filter(|_| catalog.is_streaming() && !table.is_view()) else {
+        return Ok(None);
+    };
+    let mut conn = connect(&source.login).await.map_err(refused)?;
+    let create = rebalance::streamed_creation(&mut conn, &table.name)
+        .await
+        .map_err(refused)?;
+    Ok(stream::barrier::write(&cluster.shards, &catalog, vec![create]).await?)
+}
+
+/// Warns that tables which enter the cluster with their rows are empty for the change stream's consumers.
+pub(super) fn snapshot_warning(catalog: &Catalog) -> Option<String> {
+    let warning =
+        "warning: the change stream lacks imported rows; its consumers need a new snapshot";
+    catalog.is_streaming().then(|| warning.to_string())
 }
 
 /// Records the error and removes the job. An import changes nothing until it finishes.
@@ -146,13 +193,6 @@ fn check_names(catalog: &Catalog, request: &ImportParams) -> Result<(), MetaErro
     let name = &request.name;
     if catalog.tables.contains_key(name) {
         return Err(Rejected::Exists(format!("table {name}")).into());
-    }
-    if !catalog.databases.contains_key(&name.database) {
-        return Err(refused(format!(
-            "database {} is not in the catalog: run CREATE DATABASE IF NOT EXISTS {} through a proxy to \
-             register it",
-            name.database, name.database
-        )));
     }
     if rule::named_external_server(catalog, &request.rule.by).is_some() {
         return Ok(());
@@ -308,7 +348,7 @@ async fn verify(
     }
     let mut rows = 0;
     let mut next = None;
-    if !request.dry_run && !matches!(table.placement, Placement::Single(_)) {
+    if !request.dry_run && !matches!(table.placement, Placement::Single(_) | Placement::View(_)) {
         lock(name, &mut infos).await?;
     }
     match &table.placement {

@@ -1,29 +1,43 @@
 //! Imports the users and roles that have privileges in a database of an existing server.
 
 use super::target::VerifyError;
+use super::wildcards::{self, WildcardGrant};
 use crate::Cluster;
 use crate::connection::connect;
-use catalog::{ChangeResult, Command, GrantLevel, Grants, UserName, Verifiers};
-use errors::number::{ER_CANNOT_USER, ER_NO_SUCH_TABLE, ER_PASSWORD_NO_MATCH};
+use catalog::user::{DatabasePattern, is_reserved_name};
+use catalog::{
+    ChangeResult, Command, GrantLevel, Grants, Privilege, PrivilegeSet, UserName, Verifiers,
+};
+use errors::number::{ER_CANNOT_USER, ER_PASSWORD_NO_MATCH};
 use meta_client::MetaError;
-use rebalance::matches_grant_pattern;
 use router::plan::accounts::{AccountPlan, AccountSession, account_name};
-use shard::{Login, ServerConn, ShardError};
-use sql::account::{AccountStatement, GrantTarget, Secret, UserList};
+use shard::{Login, ShardError};
+use sql::account::{
+    AccountOption, AccountStatement, GrantTarget, NamedUser, PrivilegeChange, Secret, UserList,
+};
 use sql::cursor::Cursor;
 use sql::ident::quote_name;
 use sql::{Flavor, LexMode, Lexed};
 use std::collections::BTreeSet;
 
+/// The privileges that stay global.
+const MONITORING: PrivilegeSet = PrivilegeSet::of(&[
+    Privilege::Process,
+    Privilege::ReplicationClient,
+    Privilege::SlaveMonitor,
+]);
+
 /// A server's account, as the statements that recreate it.
 struct ServerAccount {
     name: UserName,
     create: String,
+    /// The hash of the password that RETAIN CURRENT PASSWORD has kept.
+    old_password: Option<String>,
     grants: Vec<String>,
-}
-
-async fn rows(conn: &mut ServerConn, sql: &str) -> Result<Vec<Vec<String>>, ShardError> {
-    conn.run(sql).await?.text_rows().map_err(|e| conn.broken(e))
+    /// The account administers the server, or is the one that the cluster logs in with.
+    is_administrator: bool,
+    /// The server has `partial_revokes` on, so that `%` and `_` in its grants are ordinary characters.
+    has_literal_names: bool,
 }
 
 async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
@@ -34,13 +48,21 @@ async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
     } else {
         "account_locked = 'Y' AND (User, Host) IN (SELECT FROM_USER, FROM_HOST FROM mysql.role_edges)"
     };
+    let old_password = if mariadb {
+        "''"
+    } else {
+        "IFNULL(User_attributes->>'$.additional_password', '')"
+    };
     let list = format!(
-        "SELECT User, Host, {is_role} FROM mysql.user WHERE User NOT IN ('', 'PUBLIC') \
+        "SELECT User, Host, {is_role}, {old_password}, 'Y' IN (Super_priv, Create_user_priv, Grant_priv) \
+         FROM mysql.user WHERE User NOT IN ('', 'PUBLIC') AND User NOT LIKE 'mysql.%' \
          AND User NOT LIKE 'shardwright%' AND Host NOT LIKE 'shardwright%'"
     );
+    let setting = "SHOW GLOBAL VARIABLES WHERE Variable_name = 'partial_revokes' AND Value = 'ON'";
+    let has_literal_names = !conn.rows_of(setting).await?.is_empty();
     let mut out = Vec::new();
-    for row in rows(&mut conn, &list).await? {
-        let [user, host, is_role] = &row[..] else {
+    for row in conn.rows_of(&list).await? {
+        let [user, host, is_role, old_password, is_administrator] = &row[..] else {
             continue;
         };
         let mut quoted = quote_name(user);
@@ -49,7 +71,7 @@ async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
         }
         let create = match is_role.as_str() {
             "1" => format!("CREATE ROLE {quoted}"),
-            _ => match rows(&mut conn, &format!("SHOW CREATE USER {quoted}")).await {
+            _ => match conn.rows_of(&format!("SHOW CREATE USER {quoted}")).await {
                 // The server ignores this account, as it does a host name under skip_name_resolve.
                 Err(ShardError::Server { err, .. })
                     if [ER_PASSWORD_NO_MATCH, ER_CANNOT_USER].contains(&err.code) =>
@@ -59,13 +81,17 @@ async fn read(login: &Login) -> Result<(Vec<ServerAccount>, bool), ShardError> {
                 shown => shown?.concat().concat(),
             },
         };
-        let grants = rows(&mut conn, &format!("SHOW GRANTS FOR {quoted}"))
+        let grants = conn
+            .rows_of(&format!("SHOW GRANTS FOR {quoted}"))
             .await?
             .concat();
         out.push(ServerAccount {
             name: UserName::new(user, Some(host)),
             create,
+            old_password: Some(old_password.clone()).filter(|hash| !hash.is_empty()),
             grants,
+            is_administrator: is_administrator == "1" || user.as_str() == &*login.user,
+            has_literal_names,
         });
     }
     Ok((out, mariadb))
@@ -80,69 +106,246 @@ fn parse(sql: &str) -> AccountStatement {
     parsed.unwrap_or(AccountStatement::Unsupported("this syntax"))
 }
 
-/// Returns true for a grant in `database`, or of an `imported` role.
-fn is_relevant(sql: &str, database: &str, imported: &BTreeSet<UserName>) -> bool {
-    let nobody = UserName::new("", None);
-    match parse(sql) {
-        AccountStatement::Privileges(change) => match change.target {
-            GrantTarget::Global => false,
-            GrantTarget::Database(name) => name.as_deref() == Some(database),
-            GrantTarget::Table(name)
-            | GrantTarget::Procedure(name)
-            | GrantTarget::Function(name) => name.database.as_deref() == Some(database),
-        },
-        // MariaDB gives every role to the administrator who created it.
-        AccountStatement::Roles {
-            roles, with_admin, ..
-        } => {
-            !with_admin
-                && roles
-                    .iter()
-                    .any(|role| imported.contains(&account_name(role, &nobody)))
-        }
-        AccountStatement::Unsupported(_) => sql.contains(&format!(" {}.", quote_name(database))),
-        _ => false,
-    }
-}
-
-/// Returns the level of a grant that reaches `database` without naming it, and so is not copied: `*.*` or a
-/// pattern.
-fn wider_level<'a>(sql: &'a str, database: &str) -> Option<&'a str> {
-    // The parser refuses patterns, and the authentication options that MariaDB adds to a global grant.
-    let (privileges, rest) = sql.strip_prefix("GRANT ")?.split_once(" ON ")?;
-    let (level, _) = rest.split_once(" TO ")?;
-    let is_wider = if level == "*.*" {
-        let of_database = GrantLevel::Database(database.to_string()).all_privileges();
-        let applies =
-            |name: &str| name == "ALL PRIVILEGES" || of_database.iter().any(|p| p.name() == name);
-        privileges.split(", ").any(applies)
-    } else {
-        let pattern = level.strip_prefix('`')?.strip_suffix("`.*")?;
-        matches_grant_pattern(pattern, database) && !is_relevant(sql, database, &BTreeSet::new())
+/// Parses a row of SHOW GRANTS, without the password and login options that MariaDB adds to a global grant.
+fn parse_grant(sql: &str, grantee: &UserName) -> AccountStatement {
+    let Some((privileges, _)) = sql.split_once(" ON *.* TO ") else {
+        return parse(sql);
     };
-    is_wider.then_some(level)
+    let name = quote_name(&grantee.name);
+    let host = quote_name(&grantee.host);
+    parse(&format!("{privileges} ON *.* TO {name}@{host}"))
 }
 
-/// Returns the accounts that have a grant for which `counts` holds, given the accounts found so far.
-fn with_grant(
-    all: &[ServerAccount],
-    counts: impl Fn(&str, &BTreeSet<UserName>) -> bool,
-) -> BTreeSet<UserName> {
-    let mut found = BTreeSet::new();
-    while let Some(next) = all.iter().find(|account| {
-        !found.contains(&account.name) && account.grants.iter().any(|sql| counts(sql, &found))
-    }) {
-        found.insert(next.name.clone());
-    }
-    found
+/// Returns the part of a global grant that is among `allowed`, as a grant on `target`.
+fn part_of(
+    global: &PrivilegeChange,
+    allowed: PrivilegeSet,
+    target: GrantTarget,
+) -> Option<AccountStatement> {
+    let mut part = PrivilegeChange {
+        target,
+        ..global.clone()
+    };
+    part.privileges.retain(|privilege| {
+        PrivilegeSet::named(&privilege.name).is_some_and(|set| set.has_any(allowed))
+    });
+    (!part.privileges.is_empty()).then_some(AccountStatement::Privileges(part))
+}
+
+fn whole_database(database: &str) -> GrantTarget {
+    let escaped = database
+        .replace('\\', "\\\\")
+        .replace('%', "\\%")
+        .replace('_', "\\_");
+    GrantTarget::Database(Some(escaped))
 }
 
 impl ServerAccount {
-    /// Lists the levels of the grants that reach `database` without naming it.
-    fn wider_levels(&self, database: &str) -> String {
-        let grants = self.grants.iter();
-        let levels = grants.filter_map(|sql| wider_level(sql, database));
-        Vec::from_iter(levels).join(" and ")
+    /// Parses one of the account's grants, with the meaning that it has on the server.
+    fn grant(&self, sql: &str) -> AccountStatement {
+        let mut statement = parse_grant(sql, &self.name);
+        if self.has_literal_names
+            && let AccountStatement::Privileges(change) = &mut statement
+            && let GrantTarget::Database(Some(name)) = &change.target
+        {
+            change.target = whole_database(name);
+        }
+        statement
+    }
+
+    /// Returns true if the server ignores `change` in `database`, because another grant names it exactly.
+    fn is_overridden(&self, change: &PrivilegeChange, database: &str) -> bool {
+        let exact = whole_database(database);
+        change.target != exact && self.privilege_changes().any(|other| other.target == exact)
+    }
+
+    /// Returns the grants with wildcards among which the server chooses one for `database`.
+    fn wildcard_grants(&self, database: &str) -> Vec<WildcardGrant> {
+        self.privilege_changes()
+            .filter(|change| change.target != whole_database(database))
+            .filter_map(WildcardGrant::new)
+            .filter(|grant| grant.pattern.is_like(database))
+            .filter(|grant| !self.is_overridden(&grant.change, database))
+            .collect()
+    }
+
+    /// Returns a database in which the imported grants would differ from the one that the server chooses.
+    fn ambiguous_database(&self, database: &str) -> Option<String> {
+        let mut named = self
+            .grants_for(database, &BTreeSet::new())
+            .into_iter()
+            .filter_map(|statement| match statement {
+                AccountStatement::Privileges(change) => {
+                    WildcardGrant::new(change)?.pattern.only_database()
+                }
+                _ => None,
+            });
+        named.find(|name| wildcards::is_ambiguous(&self.wildcard_grants(name), name))
+    }
+
+    /// Repeats a pattern's grant on `database`, where the limited grant on `*.*` would override it.
+    fn repeated_pattern(&self, database: &str) -> Option<AccountStatement> {
+        if !self.has_limited_global_grant() {
+            return None;
+        }
+        let grants = self.wildcard_grants(database);
+        let mut change = wildcards::deciding(&grants, database)?.change.clone();
+        change.target = whole_database(database);
+        Some(AccountStatement::Privileges(change))
+    }
+
+    fn privilege_changes(&self) -> impl Iterator<Item = PrivilegeChange> {
+        self.grants.iter().filter_map(|sql| match self.grant(sql) {
+            AccountStatement::Privileges(change) => Some(change),
+            _ => None,
+        })
+    }
+
+    /// Returns true if a grant on `*.*` has a privilege that applies to databases.
+    fn has_global_access(&self) -> bool {
+        let applies = |name: &str| {
+            name == "ALL" || PrivilegeSet::OF_DATABASES.iter().any(|p| p.name() == name)
+        };
+        self.privilege_changes()
+            .filter(|change| change.target == GrantTarget::Global)
+            .any(|change| change.privileges.iter().any(|p| applies(&p.name)))
+    }
+
+    /// Returns true if a grant on `*.*` becomes one on the imported database.
+    fn has_limited_global_grant(&self) -> bool {
+        !self.is_administrator && self.has_global_access()
+    }
+
+    /// Returns the roles that are granted to the account itself.
+    fn roles(&self) -> BTreeSet<UserName> {
+        let granted = self.grants.iter().flat_map(|sql| match self.grant(sql) {
+            AccountStatement::Roles { roles, .. } => roles,
+            _ => Vec::new(),
+        });
+        granted
+            .map(|role| account_name(&role, &self.name))
+            .collect()
+    }
+
+    /// Returns the patterns of the account's grants, if one of them matches `database`.
+    fn patterns(&self, database: &str) -> Vec<DatabasePattern> {
+        let names = self
+            .privilege_changes()
+            .filter_map(|change| match change.target {
+                GrantTarget::Database(Some(name)) => Some(DatabasePattern::new(&name)),
+                _ => None,
+            });
+        let patterns = Vec::from_iter(names.filter(|name| name.only_database().is_none()));
+        let is_reached = patterns.iter().any(|pattern| pattern.is_like(database));
+        if is_reached { patterns } else { Vec::new() }
+    }
+
+    /// Returns the grants that give access to `database`, directly or through an `imported` role.
+    fn grants_for(&self, database: &str, imported: &BTreeSet<UserName>) -> Vec<AccountStatement> {
+        let is_imported = |role: &NamedUser| imported.contains(&account_name(role, &self.name));
+        let patterns = self.patterns(database);
+        let relevant = |sql: &String| {
+            let mut statement = self.grant(sql);
+            let is_relevant = match &mut statement {
+                AccountStatement::Privileges(change) => {
+                    return self.fitted(change, database, &patterns);
+                }
+                // MariaDB gives every role to the administrator who created it.
+                AccountStatement::Roles {
+                    roles, with_admin, ..
+                } => {
+                    roles.retain(is_imported);
+                    !*with_admin && !roles.is_empty()
+                }
+                AccountStatement::Unsupported(_) => {
+                    sql.contains(&format!(" {}.", quote_name(database)))
+                }
+                _ => false,
+            };
+            is_relevant.then_some(statement)
+        };
+        let grants = self.grants.iter().filter_map(relevant);
+        grants.chain(self.repeated_pattern(database)).collect()
+    }
+
+    /// Returns what a grant becomes in the cluster, whose other databases a global grant must not open.
+    fn fitted(
+        &self,
+        change: &PrivilegeChange,
+        database: &str,
+        patterns: &[DatabasePattern],
+    ) -> Option<AccountStatement> {
+        let mut fitted = change.clone();
+        let is_kept = match &change.target {
+            GrantTarget::Global if self.is_administrator => false,
+            GrantTarget::Global => {
+                return part_of(change, PrivilegeSet::OF_DATABASES, whole_database(database));
+            }
+            GrantTarget::Database(name) => match GrantLevel::of_databases(name.as_ref()?) {
+                GrantLevel::Database(_)
+                    if DatabasePattern::new(name.as_ref()?).is_like(database) =>
+                {
+                    fitted.target = whole_database(database);
+                    !self.is_overridden(change, database)
+                }
+                // Without the grants that override a pattern, it would allow more than on the server.
+                GrantLevel::Database(other) => {
+                    !is_reserved_name(&other)
+                        && !self.is_overridden(change, &other)
+                        && patterns.iter().any(|pattern| pattern.is_like(&other))
+                }
+                _ => !patterns.is_empty(),
+            },
+            GrantTarget::Table(name)
+            | GrantTarget::Procedure(name)
+            | GrantTarget::Function(name) => name.database.as_deref() == Some(database),
+        };
+        is_kept.then_some(AccountStatement::Privileges(fitted))
+    }
+
+    /// Returns the statements that come along with the account, but are no reason to import it.
+    fn further_grants(&self) -> Vec<AccountStatement> {
+        let global = self
+            .privilege_changes()
+            .filter(|change| change.target == GrantTarget::Global && !self.is_administrator);
+        let monitoring =
+            global.filter_map(|change| part_of(&change, MONITORING, GrantTarget::Global));
+        let defaults = self
+            .grants
+            .iter()
+            .filter(|sql| sql.starts_with("SET DEFAULT ROLE"));
+        monitoring.chain(defaults.map(|sql| parse(sql))).collect()
+    }
+
+    /// Describes which privileges are imported.
+    fn scope(&self, database: &str) -> String {
+        let mut scope = format!("with its privileges in {database}");
+        for pattern in self.patterns(database) {
+            scope += &format!(" and on {}.*", quote_name(pattern.as_str()));
+        }
+        match self.has_global_access() {
+            true if self.is_administrator => format!("{scope}, without those on *.*"),
+            true => format!("{scope}; its access to *.* is limited to {database}"),
+            false => scope,
+        }
+    }
+}
+
+/// Returns `found`, and all accounts with grants for `database` or with a role among the returned ones.
+fn with_access(
+    all: &[ServerAccount],
+    database: &str,
+    mut found: BTreeSet<UserName>,
+) -> BTreeSet<UserName> {
+    loop {
+        let others = all.iter().filter(|account| !found.contains(&account.name));
+        let more = Vec::from_iter(
+            others.filter(|account| !account.grants_for(database, &found).is_empty()),
+        );
+        if more.is_empty() {
+            return found;
+        }
+        found.extend(more.into_iter().map(|account| account.name.clone()));
     }
 }
 
@@ -153,24 +356,76 @@ fn note_omitted(
     imported: &BTreeSet<UserName>,
     notes: &mut Vec<String>,
 ) {
-    let with_access = with_grant(all, |sql, found| {
-        is_relevant(sql, database, found) || wider_level(sql, database).is_some()
-    });
-    for account in all {
-        let name = &account.name;
-        // MySQL's own accounts, such as mysql.infoschema, serve no application.
-        let is_internal = name.name.starts_with("mysql.");
-        if is_internal || !with_access.contains(name) || imported.contains(name) {
-            continue;
-        }
-        let source = match account.wider_levels(database).as_str() {
-            "" => "a role that is not imported".to_string(),
-            levels => format!("a grant on {levels}"),
-        };
+    let global = all.iter().filter(|account| account.has_global_access());
+    let global = global.map(|account| account.name.clone()).collect();
+    for name in with_access(all, database, global).difference(imported) {
         notes.push(format!(
-            "{name}: NOT imported: its privileges in {database} come only from {source}; if it is needed, \
-             create it and grant them"
+            "{name}: NOT imported: it is an administrative account, with privileges on *.*; if it is \
+             needed, create it and grant them"
         ));
+    }
+}
+
+/// Returns `account`, its roles, their roles, and so on.
+fn with_roles<'a>(all: &'a [ServerAccount], account: &'a ServerAccount) -> Vec<&'a ServerAccount> {
+    let mut found = vec![account];
+    let mut unvisited = vec![account];
+    while let Some(member) = unvisited.pop() {
+        let roles = member.roles();
+        for role in all.iter().filter(|role| roles.contains(&role.name)) {
+            if found.iter().all(|known| known.name != role.name) {
+                found.push(role);
+                unvisited.push(role);
+            }
+        }
+    }
+    found
+}
+
+/// Notes the patterns that a limited grant on `*.*` overrides, because the cluster ranks the grants of an
+/// account and its roles together. Repeating them on `database` could give a role's other members too much.
+fn note_overridden_patterns(
+    all: &[ServerAccount],
+    account: &ServerAccount,
+    database: &str,
+    notes: &mut Vec<String>,
+) {
+    let holders = with_roles(all, account);
+    let Some(global) = holders
+        .iter()
+        .find(|holder| holder.has_limited_global_grant())
+    else {
+        return;
+    };
+    for holder in holders
+        .iter()
+        .filter(|holder| !holder.has_limited_global_grant())
+    {
+        let grants = holder.wildcard_grants(database);
+        let deciding = wildcards::deciding(&grants, database);
+        if let Some(grant) = deciding.filter(|grant| grant.pattern.only_database().is_none()) {
+            notes.push(format!(
+                "{}: LOSES in {database} the privileges of {} on {}.*: the grant of {} on *.* becomes one \
+                 on {database}.*, which overrides patterns; grant them on {database}.* yourself",
+                account.name,
+                holder.name,
+                quote_name(grant.pattern.as_str()),
+                global.name
+            ));
+        }
+    }
+}
+
+/// Makes CREATE USER set the old password, and returns the statement that adds the current one.
+fn take_rotation(create: &mut UserList, old_password: &str) -> AccountStatement {
+    let mut list = create.clone();
+    list.options.push(AccountOption::RetainPassword);
+    for (_, secret) in &mut create.users {
+        *secret = Some(Secret::Hash(old_password.to_string()));
+    }
+    AccountStatement::Alter {
+        list,
+        if_exists: false,
     }
 }
 
@@ -194,8 +449,8 @@ fn take_default_roles(create: &mut UserList) -> Option<AccountStatement> {
 /// The statements that import one account.
 struct AccountImport<'a> {
     account: &'a ServerAccount,
-    /// `None` if the cluster has the account already.
-    create: Option<AccountStatement>,
+    /// Empty if the cluster has the account already.
+    create: Vec<AccountStatement>,
     /// The account is a user whose password cannot be copied.
     needs_password: bool,
     /// The grants and default roles.
@@ -209,7 +464,7 @@ fn statements<'a>(
     database: &str,
     notes: &mut Vec<String>,
 ) -> Vec<AccountImport<'a>> {
-    let imported = with_grant(all, |sql, found| is_relevant(sql, database, found));
+    let imported = with_access(all, database, BTreeSet::new());
     note_omitted(all, database, &imported, notes);
     let catalog = cluster.catalog();
     let mut out = Vec::new();
@@ -218,8 +473,16 @@ fn statements<'a>(
         .filter(|account| imported.contains(&account.name))
     {
         let name = &account.name;
+        if let Some(ambiguous) = account.ambiguous_database(database) {
+            notes.push(format!(
+                "{name}: NOT imported: several of its grants match {ambiguous} through wildcards, and the \
+                 server applies only one; create it and grant the privileges yourself"
+            ));
+            continue;
+        }
         let mut create = parse(&account.create);
         let mut default_roles = None;
+        let mut rotation = None;
         let mut hash = None;
         let mut needs_password = false;
         if let AccountStatement::Create {
@@ -229,11 +492,13 @@ fn statements<'a>(
             default_roles = take_default_roles(list);
             for (_, secret) in &mut list.users {
                 secret.take_if(
-                    |secret| !matches!(secret, Secret::Hash(hash) if hash.starts_with('*')),
+                    |secret| !matches!(secret, Secret::Hash(hash) if hash.starts_with(['*', '$'])),
                 );
                 hash = secret.clone();
             }
             needs_password = hash.is_none() && !*are_roles;
+            let old_password = account.old_password.as_ref().filter(|_| hash.is_some());
+            rotation = old_password.map(|old| take_rotation(list, old));
         }
         let is_same = |user: &catalog::User| match &hash {
             Some(Secret::Hash(hash)) => user.password.0.contains(hash),
@@ -247,18 +512,18 @@ fn statements<'a>(
                 ));
                 continue;
             }
-            Some(_) => None,
-            None => Some(create),
+            Some(_) => Vec::new(),
+            None => [create].into_iter().chain(rotation).collect(),
         };
-        let is_kept = |sql: &&String| {
-            is_relevant(sql, database, &imported) || sql.starts_with("SET DEFAULT ROLE")
-        };
-        let grants = account.grants.iter().filter(is_kept).map(|sql| parse(sql));
+        note_overridden_patterns(all, account, database, notes);
+        let mut grants = account.grants_for(database, &imported);
+        grants.extend(account.further_grants());
+        grants.extend(default_roles);
         out.push(AccountImport {
             account,
             create,
             needs_password,
-            grants: grants.chain(default_roles).collect(),
+            grants,
         });
     }
     out
@@ -275,8 +540,10 @@ fn add_to_plan(
 ) {
     // Roles must exist before they are granted.
     imports.retain(|import| {
-        let create = import.create.as_ref();
-        let error = create.and_then(|create| plan.add(session, create).err());
+        let error = import
+            .create
+            .iter()
+            .find_map(|create| plan.add(session, create).err());
         if let Some(error) = &error {
             notes.push(format!("{}: NOT imported: {error}", import.account.name));
         }
@@ -289,19 +556,17 @@ fn add_to_plan(
     };
     for import in &imports {
         let name = &import.account.name;
-        notes.push(match import.account.wider_levels(database).as_str() {
-            "" => format!("{name}: {done}, with its privileges in {database} only"),
-            levels => format!("{name}: {done}, without its privileges on {levels}"),
-        });
+        notes.push(format!(
+            "{name}: {done}, {}",
+            import.account.scope(database)
+        ));
         if import.needs_password {
             notes.push(format!(
-                "{name}: only mysql_native_password hashes can be copied; set a password"
+                "{name}: it has no password that can be copied; set a password"
             ));
         }
         for statement in &import.grants {
-            // In a dry run, the tables are not in the catalog yet.
-            let error = plan.add(session, statement).err();
-            if let Some(error) = error.filter(|e| !dry_run || e.code().number != ER_NO_SUCH_TABLE) {
+            if let Err(error) = plan.add(session, statement) {
                 notes.push(format!("{name}: skipped a grant or default role: {error}"));
             }
         }
@@ -329,6 +594,7 @@ pub(super) async fn import(
             database: None,
             mariadb,
             now_ms: meta_client::clock::now_ms(),
+            allows_missing_objects: true,
             verifiers: &verifiers,
         };
         let mut plan = AccountPlan::new(&cluster.catalog());
@@ -347,4 +613,75 @@ pub(super) async fn import(
     Ok(Some(ChangeResult::Done {
         epoch: catalog.epoch,
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn account_with(grants: &[&str]) -> ServerAccount {
+        ServerAccount {
+            name: UserName::new("app", None),
+            create: String::new(),
+            old_password: None,
+            grants: Vec::from_iter(
+                grants
+                    .iter()
+                    .map(|grant| format!("GRANT {grant}.* TO `app`@`%`")),
+            ),
+            is_administrator: false,
+            has_literal_names: false,
+        }
+    }
+
+    #[test]
+    fn overlapping_wildcards_are_not_merged() {
+        let is_refused =
+            |grants: &[&str]| account_with(grants).ambiguous_database("bank").is_some();
+        assert!(is_refused(&["SELECT ON `ban_`", "INSERT ON `b_nk`"]));
+        assert!(is_refused(&[
+            "SELECT ON `ban%`",
+            "ALL PRIVILEGES ON `b_nk`"
+        ]));
+        assert!(!is_refused(&["SELECT ON `%`", "ALL PRIVILEGES ON `b_nk`"]));
+        assert!(!is_refused(&[
+            "SELECT ON `ban_`",
+            "INSERT ON `b_nk`",
+            "DELETE ON `bank`"
+        ]));
+    }
+
+    #[test]
+    fn a_global_grant_does_not_hide_a_pattern() {
+        let account = account_with(&["SELECT ON *", "ALL PRIVILEGES ON `b%`"]);
+        let expected = parse("GRANT ALL PRIVILEGES ON `bank`.* TO `app`@`%`");
+        assert!(
+            account
+                .grants_for("bank", &BTreeSet::new())
+                .contains(&expected)
+        );
+        assert_eq!(account.ambiguous_database("bank"), None);
+    }
+
+    #[test]
+    fn partial_revokes_switch_wildcards_off() {
+        for has_literal_names in [false, true] {
+            let grants =
+                ["b%", "b_nk"].map(|name| format!("GRANT SELECT ON `{name}`.* TO `app`@`%`"));
+            let account = ServerAccount {
+                name: UserName::new("app", None),
+                create: String::new(),
+                old_password: None,
+                grants: grants.to_vec(),
+                is_administrator: false,
+                has_literal_names,
+            };
+            let roles = BTreeSet::new();
+            assert_eq!(
+                account.grants_for("bank", &roles).is_empty(),
+                has_literal_names
+            );
+            assert!(!account.grants_for("b_nk", &roles).is_empty());
+        }
+    }
 }

@@ -3,6 +3,9 @@
 use super::facts::{ServerFacts, value};
 use catalog::replication::FailoverMode;
 use catalog::{Catalog, Shard, ShardId};
+use shard::HeldPrivileges;
+use shard::management_privileges::{CLONING, FAILOVER, PrivilegeShortfall};
+use sql::Flavor;
 
 /// With a shorter binlog retention, a replica that was down for a night has to be rebuilt.
 const RETENTION_S_MIN: u64 = 86_400;
@@ -18,31 +21,6 @@ const FILTERS: [&str; 9] = [
     "replicate_wild_ignore_table",
     "replicate_rewrite_db",
 ];
-
-/// The global privileges that managing replication needs; `|` separates alternatives.
-const PRIVILEGES: [&str; 6] = [
-    "SELECT",
-    "RELOAD",
-    "PROCESS",
-    "CREATE USER",
-    "REPLICATION SLAVE",
-    "GRANT OPTION",
-];
-const MARIADB_PRIVILEGES: [&str; 6] = [
-    "READ_ONLY ADMIN",
-    "SLAVE MONITOR|REPLICA MONITOR",
-    "REPLICATION SLAVE ADMIN|SUPER",
-    "REPLICATION MASTER ADMIN|SUPER",
-    "BINLOG ADMIN|SUPER",
-    "CONNECTION ADMIN|SUPER",
-];
-const MYSQL_PRIVILEGES: [&str; 4] = [
-    "REPLICATION CLIENT|SUPER",
-    "SYSTEM_VARIABLES_ADMIN|SUPER",
-    "REPLICATION_SLAVE_ADMIN|SUPER",
-    "CONNECTION_ADMIN|SUPER",
-];
-const CLONE_PRIVILEGES: [&str; 2] = ["BACKUP_ADMIN", "CLONE_ADMIN"];
 
 /// How a server becomes a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,6 +126,12 @@ pub(super) fn differences(
             )),
         }
     }
+    let trust = "log_bin_trust_function_creators";
+    if primary.setting(trust) == "ON" && new.setting(trust) == "OFF" {
+        out.push(format!(
+            "{trust} is OFF; set it to ON, or the server refuses functions that the primary accepts"
+        ));
+    }
     for name in ["server_id", "server_uuid"] {
         let id = new.setting(name);
         let mut others = members.iter().filter(|other| other.name != new.name);
@@ -209,12 +193,7 @@ pub(super) fn wrong_settings(server: &ServerFacts, admission: Admission) -> Vec<
         );
     }
     out.extend(incomplete_replication(server));
-    let missing = missing_privileges(server, admission).join(", ");
-    if !missing.is_empty() {
-        out.push(format!(
-            "the management account lacks {missing}; grant that ON *.*"
-        ));
-    }
+    out.extend(missing_privileges(server, admission));
     out.iter().map(|text| server.about(text)).collect()
 }
 
@@ -243,29 +222,13 @@ fn incomplete_replication(server: &ServerFacts) -> Vec<String> {
     out
 }
 
-fn missing_privileges(server: &ServerFacts, admission: Admission) -> Vec<&'static str> {
-    let mut granted = Vec::new();
-    for (list, rest) in server
-        .grants
-        .iter()
-        .filter_map(|g| g.split_once(" ON *.* TO "))
-    {
-        granted.extend(list.trim_start_matches("GRANT ").split(',').map(str::trim));
-        granted.extend(rest.contains("WITH GRANT OPTION").then_some("GRANT OPTION"));
-    }
-    let has_all = granted.contains(&"ALL PRIVILEGES");
-    let has = |name: &str| granted.contains(&name) || (has_all && name != "GRANT OPTION");
-    let mut needed = PRIVILEGES.to_vec();
-    if server.mariadb {
-        needed.extend(MARIADB_PRIVILEGES);
-    } else {
-        needed.extend(MYSQL_PRIVILEGES);
-        if admission == Admission::Provision {
-            needed.extend(CLONE_PRIVILEGES);
-        }
-    }
-    let missing = needed.into_iter().filter(|any| !any.split('|').any(has));
-    missing.filter_map(|any| any.split('|').next()).collect()
+fn missing_privileges(server: &ServerFacts, admission: Admission) -> Option<String> {
+    let held = HeldPrivileges::parse(&server.grants);
+    let flavor = Flavor::from_version(server.setting("version"));
+    let shortfall = PrivilegeShortfall::of(&held, flavor, |feature| {
+        *feature == FAILOVER || *feature == CLONING && admission == Admission::Provision
+    })?;
+    Some(format!("the management account {shortfall}"))
 }
 
 /// Reports a replica that was attached before it had an `ssl_ca`.
@@ -347,7 +310,7 @@ mod tests {
             "init_rpl_role",
             "replicate_do_db",
             "delayed",
-            "lacks GRANT OPTION;",
+            "lacks GRANT OPTION (for managing accounts",
         ];
         assert_lists(&wrong_settings(&bad, Admission::Adopt), &expected);
         let risky = server("1", "sync_binlog=0 binlog_expire_logs_seconds=60");

@@ -3,6 +3,7 @@
 
 use super::table_groups::{enabled_shards, groups, names};
 use admin_types::reshard::{AdvisedMove, ReshardAdvice, ShardShare};
+use admin_types::statistics::HotKey;
 use catalog::{Catalog, Function, Partition, ShardId, Table};
 use rebalance::planning::balancing::{PartitionWeights, spread};
 use schema::size::TableSizes;
@@ -41,12 +42,25 @@ pub(super) fn weights(tables: &[Arc<Table>], loads: &PartitionLoads) -> Partitio
 }
 
 /// Returns the load and size distribution of each table group, the most skewed load first.
-pub fn advise(catalog: &Catalog, loads: &PartitionLoads, sizes: &TableSizes) -> Vec<ReshardAdvice> {
+pub fn advise(
+    catalog: &Catalog,
+    loads: &PartitionLoads,
+    sizes: &TableSizes,
+    keys: &[HotKey],
+) -> Vec<ReshardAdvice> {
     let groups = groups(catalog, None).unwrap_or_default();
     let mut all: Vec<_> = groups
         .values()
         .map(|t| with_sizes(advise_group(catalog, t, loads), catalog, t, sizes))
         .collect();
+    for (advice, tables) in all.iter_mut().zip(groups.values()) {
+        let is_own = |key: &&HotKey| tables.iter().any(|t| t.name.to_string() == key.table);
+        let hot = keys.iter().filter(|key| key.is_hot);
+        advice.hot_keys = hot.filter(is_own).cloned().collect();
+        if !advice.hot_keys.is_empty() && advice.moves.is_empty() {
+            advice.note = "skewed by a hot key".to_string();
+        }
+    }
     all.sort_by_key(|a| std::cmp::Reverse(skew_percent(a.shards.iter().map(|s| s.statements))));
     all
 }
@@ -94,7 +108,7 @@ pub(super) fn partition_shards(
     match function {
         Some(Function::Range(parts)) => parts.iter().map(|p| (p.name.clone(), p.shard)).collect(),
         Some(Function::List(parts)) => parts.iter().map(|p| (p.name.clone(), p.shard)).collect(),
-        // Statements are not counted per key.
+        // Statements are not counted per hash slot.
         _ => {
             let all = partitions(tables).iter();
             all.map(|p| (p.name.clone(), p.shard)).collect()
@@ -167,5 +181,6 @@ pub(super) fn advise_group(
         moves,
         note: note.to_string(),
         is_uneven_in_size: false,
+        hot_keys: Vec::new(),
     }
 }

@@ -54,7 +54,9 @@ impl CrossEngineTables {
             let shards = cluster.shards.clone();
             let translated = translate(meta, shards, table, from, to, &collations).await;
             match translated.map_err(|e| e.to_string())? {
-                Ok(translation) => {
+                Ok(None) if choices.collations.is_empty() => {}
+                Ok(None) => return Err("--collation applies only between MySQL and MariaDB".into()),
+                Ok(Some(translation)) => {
                     out.catalog.insert_table(Table {
                         definition: translation.after.clone(),
                         ..Table::clone(table)

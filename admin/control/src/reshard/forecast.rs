@@ -50,13 +50,13 @@ pub(super) fn duration<'r>(
     let Some((seconds, by)) = seconds(found, limits, past) else {
         return (None, Vec::new());
     };
-    let time = duration_text(seconds);
+    let time = stats::formatting::span(seconds.max(1));
     let retention = found.iter().flat_map(|f| &f.log_retention_s);
     let too_short = retention.filter(|(_, s)| **s < seconds).map(|(shard, s)| {
         format!(
             "{shard} retains its binary log for {}, but the backfill takes about {time}, so an interruption \
              could force a restart: raise binlog_expire_logs_seconds",
-            duration_text(*s)
+            stats::formatting::span((*s).max(1))
         )
     });
     let obstacles = too_short.collect();
@@ -98,12 +98,4 @@ fn seconds<'r>(
         Some(limited) if limited > seconds => (limited, "the configured rate limit"),
         _ => (seconds, by),
     })
-}
-
-fn duration_text(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{} s", seconds.max(1)),
-        120..7_200 => format!("{} minutes", seconds / 60),
-        _ => format!("{} hours", seconds / 3_600),
-    }
 }

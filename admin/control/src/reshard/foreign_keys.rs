@@ -12,6 +12,18 @@ pub(super) fn convert(catalog: &Catalog, moves: &mut Vec<TableMove>) -> Result<(
     let later = catalog.after_moves(moves).map_err(|e| e.to_string())?;
     let moving = moves.iter().filter(|moved| moved.before != moved.after);
     let moving = Vec::from_iter(moving.map(|moved| moved.name.clone()));
+    for (child, key) in later
+        .unenforced_keys()
+        .filter(|(child, _)| moving.contains(&child.name))
+    {
+        let parent = later.tables.get(&key.table);
+        let is_with_parent = parent.is_some_and(|parent| parent.placement == child.placement);
+        if is_with_parent && later.external_server_of(&child.placement).is_some() {
+            changes_of(catalog, moves, &child.name)?
+                .restored
+                .push(key.clone());
+        }
+    }
     // Tables that foreign keys connect leave an external server together.
     let is_served = |table: &Table| later.external_server_of(&table.placement).is_none();
     for child in later.tables.values().filter(|t| is_served(t)) {

@@ -4,7 +4,7 @@
 use catalog::reshard::TableMove;
 use catalog::{Catalog, Placement, Table, TableName};
 use router::PlanContext;
-use router::analyze::views::{Views, sharding};
+use router::analyze::views::{Views, read_by, sharding};
 use router::plan::ddl::view::ViewRows;
 use sql::{Flavor, LexMode};
 
@@ -25,6 +25,14 @@ pub(super) fn with_views(
             continue;
         }
         let afterwards = catalog.after_moves(&moved).map_err(|e| e.to_string())?;
+        let read = read_by(&afterwards, view);
+        if read
+            .iter()
+            .any(|table| afterwards.external_server_of(&table.placement).is_some())
+        {
+            // The view follows its tables to the external server, like other stored objects.
+            continue;
+        }
         match placement(&afterwards, flavor, view) {
             Ok(placement) if placement == view.placement => {}
             Ok(placement) => moved.push(TableMove::new(view, placement, None)),

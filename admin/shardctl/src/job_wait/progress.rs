@@ -135,12 +135,14 @@ fn reshard_message(reshard_view: &ReshardView) -> String {
     let mut out = reshard_view.stage.clone();
     let (copied, total) = reshard_view.rows();
     if let Some(left) = (total - copied).checked_div(reshard_view.rows_per_second) {
-        out += &format!(", {} rows/s, {left} s left", reshard_view.rows_per_second);
+        let left = stats::formatting::span(left);
+        out += &format!(", {} rows/s, {left} left", reshard_view.rows_per_second);
     }
     if !reshard_view.is_cut_over() {
         out += &format!(
-            ", lag {} ms, pause at most {} ms",
-            reshard_view.lag_ms, reshard_view.limits.pause_ms_max
+            ", lag {}, pause at most {} ms",
+            stats::formatting::millis(reshard_view.lag_ms),
+            reshard_view.limits.pause_ms_max
         );
     }
     if let Some(ms) = reshard_view.pause_ms.filter(|_| reshard_view.is_cut_over()) {

@@ -1,11 +1,31 @@
 //! `shardctl advise`: prints sharding rules for a database as a rules file.
 
+mod log_digests;
+
 use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
 use crate::output::json;
 use admin_types::advice::{AdviceRequest, ShardingAdvice};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct AdviseArgs {
+    /// Database name. Import it first if it is on an external server, or on one that you are adopting.
+    database: String,
+    /// Shard these tables, instead of those that are large or written most.
+    #[arg(long, value_name = "TABLE,...", value_delimiter = ',')]
+    tables: Vec<String>,
+    /// Take the workload from this general or slow query log instead of the proxies; `-` for standard input.
+    #[arg(long, value_name = "FILE")]
+    log: Option<PathBuf>,
+    /// Allow rules under which a foreign key's CASCADE or SET NULL no longer runs.
+    #[arg(long)]
+    drop_cascades: bool,
+    /// Evaluate this rules file instead of choosing rules; `-` for standard input.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["tables", "drop_cascades"])]
+    rules: Option<PathBuf>,
+}
 
 /// Reads a rules file; `-` stands for standard input.
 pub(crate) fn read_rules_file(path: &Path) -> Result<String, String> {
@@ -17,10 +37,14 @@ pub(crate) fn read_rules_file(path: &Path) -> Result<String, String> {
     text.map_err(|e| format!("cannot read the rules file {}: {e}", path.display()))
 }
 
-pub(crate) async fn run(client: &Client, database: &str, rules: Option<&Path>) -> CliResult {
+pub(crate) async fn run(client: &Client, args: &AdviseArgs) -> CliResult {
+    let read_log = |path: &Path| log_digests::read(path, &args.database);
     let request = AdviceRequest {
-        database: database.to_string(),
-        rules_file: rules.map(read_rules_file).transpose()?,
+        database: args.database.clone(),
+        rules_file: args.rules.as_deref().map(read_rules_file).transpose()?,
+        tables: args.tables.clone(),
+        drop_cascades: args.drop_cascades,
+        digests: args.log.as_deref().map(read_log).transpose()?,
     };
     let advice: ShardingAdvice = client.post("/v1/advice", &request).await?;
     if client.format == Format::Json {

@@ -22,9 +22,8 @@ pub(crate) enum Verb {
     /// Import all tables of a database from an existing server into the catalog.
     ///
     /// Use this to bring a standalone server into the cluster. The tables stay where they are; distribute
-    /// their rows afterwards with `shardctl reshard start`.
+    /// their rows afterwards with `shardctl reshard start`. The database is created if the cluster lacks it.
     #[command(after_help = "Examples:\n  shardctl shard add old db1.example.com\n  \
-        mysql -h proxy -e 'CREATE DATABASE IF NOT EXISTS shop DEFAULT SHARD old'\n  \
         shardctl database import shop --from old --users\n  \
         shardctl reshard start --rule shop.orders 'HASH (customer_id)' --auto")]
     Import {

@@ -3,12 +3,13 @@
 use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
 use crate::job_wait::{JobCommand, Until, follow};
-use crate::output::{json, or_dash, table};
+use crate::output::{json, or_dash, printable, table};
 use crate::replication::{Poller, Submitted, instances};
 use crate::summary::Summary;
 use crate::{CliError, CliResult, interrupt};
 use admin_types::command::AdminCommand;
 use admin_types::instance::{InstanceView, ReplicationCommand};
+use admin_types::instance_status::{InstanceStatus, MEASURES};
 use clap::Subcommand;
 
 #[derive(Debug, Subcommand)]
@@ -18,6 +19,8 @@ pub(crate) enum Verb {
         /// Show only this shard.
         shard: Option<String>,
     },
+    /// Show each server's load, its direct clients, and what its applier waits for.
+    Status,
     /// Add a replica to a shard; the server and the primary are checked first.
     ///
     /// An empty server receives a copy of the primary's data, online. A server that is already a copy of the
@@ -91,6 +94,7 @@ fn host_without_port(text: &str) -> Result<String, String> {
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     match verb {
         Verb::List { shard } => list(client, shard.as_deref()).await,
+        Verb::Status => status(client).await,
         Verb::Add {
             shard,
             host,
@@ -166,7 +170,7 @@ async fn list(client: &Client, shard: Option<&str>) -> CliResult {
             i.address.clone(),
             or_dash(&Some(&i.zone).filter(|zone| !zone.is_empty())),
             or_dash(&i.semi_sync),
-            or_dash(&i.lag_ms.map(|ms| format!("{ms} ms"))),
+            or_dash(&i.lag_ms.map(stats::formatting::millis)),
             i.status(),
         ]
     };
@@ -181,6 +185,29 @@ async fn list(client: &Client, shard: Option<&str>) -> CliResult {
         "status",
     ];
     table(&head, all.iter().map(row).collect());
+    Ok(0)
+}
+
+async fn status(client: &Client) -> CliResult {
+    let all: Vec<InstanceStatus> = client.get("/v1/instances/status").await?;
+    if client.format == Format::Json {
+        return json(&all);
+    }
+    let mut head = vec!["measure"];
+    head.extend(all.iter().map(|status| status.name.as_str()));
+    let rows = MEASURES.map(|measure| {
+        let values = all.iter().map(|status| status.shown(measure.name));
+        Vec::from_iter(std::iter::once(measure.title.to_string()).chain(values))
+    });
+    table(&head, rows.into());
+    for status in all {
+        let applier = status.applier.map(|text| format!("the applier {text}"));
+        let direct = status.direct_clients.iter();
+        let direct = direct.map(|thread| format!("direct client {}", thread.describe()));
+        for note in status.error.into_iter().chain(applier).chain(direct) {
+            println!("{}: {}", status.name, printable(&note));
+        }
+    }
     Ok(0)
 }
 

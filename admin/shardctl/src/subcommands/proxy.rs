@@ -61,7 +61,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                     p.version.clone(),
                     time(p.since_ms),
                     or_dash(&p.epoch),
-                    or_dash(&p.silent_ms),
+                    or_dash(&p.silent_ms.map(stats::formatting::millis)),
                     state(p).to_string(),
                 ]
             };
@@ -72,7 +72,7 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
                 "version",
                 "since",
                 "epoch",
-                "heartbeat age ms",
+                "heartbeat age",
                 "state",
             ];
             table(&head, list.iter().map(row).collect());
@@ -151,7 +151,8 @@ async fn counters(client: &Client) -> CliResult {
         return json(&list);
     }
     let row = |p: &ProxyCounters| {
-        let gauges = [p.sessions, p.uptime_s, p.epoch].map(|n| n.to_string());
+        let uptime = stats::formatting::span(p.uptime_s);
+        let gauges = [p.sessions.to_string(), uptime, p.epoch.to_string()];
         let counts = TABLE_COUNTERS.map(|name| or_dash(&count(p, name)));
         let name = std::iter::once(p.proxy.clone());
         name.chain(gauges).chain(counts).collect()
@@ -159,7 +160,7 @@ async fn counters(client: &Client) -> CliResult {
     let head = [
         "proxy",
         "sessions",
-        "uptime s",
+        "uptime",
         "epoch",
         "commands",
         "pipelined",

@@ -9,7 +9,7 @@ pub(crate) use start::submit;
 use crate::CliResult;
 use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
-use crate::job_wait::{JobCommand, Until, follow, follow_index_jobs};
+use crate::job_wait::{JobCommand, Until, follow, follow_index_jobs, poll};
 use crate::output::{json, or_dash, table};
 use crate::subcommands::advise::read_rules_file;
 use admin_types::command::AdminCommand;
@@ -43,6 +43,9 @@ pub(crate) struct OperationArgs {
     /// yet are declared.
     #[arg(long, value_name = "FILE", requires = "database")]
     rules: Option<PathBuf>,
+    /// Move all of DATABASE out of the cluster to an external server, with its stored objects and users.
+    #[arg(long, value_name = "SERVER", requires = "database")]
+    to_server: Option<String>,
     /// Move one partition of a table group: `shop.orders p3 s2`.
     #[arg(long, value_names = ["TABLE", "PARTITION", "SHARD"], num_args = 3)]
     partition: Option<Vec<String>>,
@@ -63,7 +66,7 @@ pub(crate) struct OperationArgs {
 /// Arguments shared by `plan` and `start`: the operation and its options.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ReshardArgs {
-    /// With --rules: the database that the rules are for.
+    /// With --rules or --to-server: the database.
     #[arg(conflicts_with_all = ["spread", "drain", "rule", "partition", "slots", "key"])]
     database: Option<String>,
     #[command(flatten)]
@@ -74,7 +77,7 @@ pub(crate) struct ReshardArgs {
     /// With --spread: weight RANGE and LIST partitions by size. Reads the sharding key of every row.
     #[arg(long, requires = "spread", conflicts_with = "by_load")]
     by_size: bool,
-    /// When moving tables from or to an external server, replace the collation FROM, which the target server
+    /// When moving tables between MySQL and MariaDB, replace the collation FROM, which the target server
     /// lacks, with TO. Can be repeated.
     #[arg(long, value_name = "FROM=TO", value_parser = parse_collation_pair)]
     collation: Vec<(String, String)>,
@@ -82,6 +85,10 @@ pub(crate) struct ReshardArgs {
     /// no longer serve it.
     #[arg(long, requires = "rule")]
     to_external: bool,
+    /// When moving tables from or to an external server, do not take these views, routines, triggers or
+    /// events along. They work until the cutover, and again after a rollback.
+    #[arg(long, value_name = "[DATABASE.]NAME", value_delimiter = ',')]
+    leave_behind: Vec<String>,
 }
 
 fn parse_collation_pair(text: &str) -> Result<(String, String), String> {
@@ -106,6 +113,7 @@ impl ReshardArgs {
             external: ExternalServerOptions {
                 collations: self.collation.iter().cloned().collect(),
                 to_external: self.to_external,
+                leave_behind: self.leave_behind.clone(),
             },
         })
     }
@@ -118,6 +126,11 @@ impl ReshardArgs {
                 by_load: self.by_load,
                 by_size: self.by_size,
             });
+        }
+        if let Some((database, server)) =
+            self.database.clone().zip(self.operation.to_server.clone())
+        {
+            return Ok(ReshardOperation::Leave { database, server });
         }
         if let Some(shards) = self.operation.drain.clone() {
             return Ok(ReshardOperation::Drain { shards });
@@ -192,7 +205,8 @@ pub(crate) struct LimitArgs {
     /// connection is killed; 0 for no limit.
     #[arg(long)]
     transaction_s_max: Option<u32>,
-    /// Seconds after the cutover during which the job can be rolled back.
+    /// Seconds after the cutover during which the job can be rolled back [default: one day; with an external
+    /// server, until `reshard finish`].
     #[arg(long)]
     rollback_window_s: Option<u64>,
     /// Daily window (UTC) for backfill and cutover, such as 22:00-06:00; `always` removes the restriction.
@@ -415,8 +429,11 @@ async fn wait_with_indexes(
     submitted: &JobCommand,
     until: Until,
 ) -> Result<(), crate::CliError> {
+    let mut views: Vec<ReshardView> = poll(client, "/v1/reshards").await?;
+    views.retain(|view| submitted.jobs.contains(&view.job));
     submitted.wait(client, until).await?;
-    if submitted.jobs.is_empty() {
+    // The applications of a migration cannot write until someone points them at their new server.
+    if submitted.jobs.is_empty() || views.iter().any(|view| view.is_migration) {
         return Ok(());
     }
     follow_index_jobs(client, submitted.previous_job).await
@@ -481,7 +498,7 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
             r.stage.clone(),
             format!("{copied} of {total}"),
             r.rows_per_second.to_string(),
-            r.lag_ms.to_string(),
+            stats::formatting::millis(r.lag_ms),
             or_dash(&r.pause_ms),
             r.text.clone(),
         ]
@@ -492,11 +509,18 @@ async fn status(client: &Client, job: Option<u64>, watch: bool) -> CliResult {
         "stage",
         "rows",
         "rows/s",
-        "lag ms",
+        "lag",
         "pause ms",
         "description",
     ];
     table(&head, all.iter().map(row).collect());
+    for view in all.iter().filter(|view| !view.missing_grants.is_empty()) {
+        let grants = view.missing_grants.join("\n  ");
+        println!(
+            "\n{}: before the cutover, run on the external server:\n  {grants}",
+            view.job
+        );
+    }
     for r in all.iter().filter(|r| !r.last_error.is_empty()) {
         println!("\n{}: {}", r.job, r.last_error);
     }

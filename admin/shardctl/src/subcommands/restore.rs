@@ -38,7 +38,7 @@ pub(crate) struct RestoreArgs {
     /// The empty server for a shard; give one for each.
     #[arg(long, value_name = "NAME=HOST[:PORT]", value_parser = parse_server)]
     shard: Vec<(String, (String, u16))>,
-    /// An account with all privileges on those servers.
+    /// An account on those servers: root, or a management account with the privileges for restores.
     #[arg(long, default_value = "root")]
     user: String,
     /// The file with that account's password.
@@ -69,6 +69,11 @@ pub(crate) struct RestoreArgs {
 
 fn parse_server(text: &str) -> Result<(String, (String, u16)), String> {
     let (name, address) = text.split_once('=').ok_or("expected NAME=HOST[:PORT]")?;
+    Ok((name.to_string(), parse_address(address)?))
+}
+
+/// Parses `HOST[:PORT]`.
+pub(crate) fn parse_address(address: &str) -> Result<(String, u16), String> {
     let (host, port) = match address.rsplit_once(':').filter(|_| !address.ends_with(']')) {
         Some((host, port)) => (
             host,
@@ -76,10 +81,7 @@ fn parse_server(text: &str) -> Result<(String, (String, u16)), String> {
         ),
         None => (address, 3306),
     };
-    Ok((
-        name.to_string(),
-        (host.trim_matches(['[', ']']).to_string(), port),
-    ))
+    Ok((host.trim_matches(['[', ']']).to_string(), port))
 }
 
 fn login(

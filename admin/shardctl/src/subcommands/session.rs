@@ -27,9 +27,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             s.host.clone(),
             s.database.clone(),
             s.command.clone(),
-            s.seconds.to_string(),
+            stats::formatting::span(s.seconds),
             if s.in_transaction { "open" } else { "-" }.to_string(),
-            or_dash(&s.statement),
+            or_dash(&s.state.as_ref()),
+            or_dash(&s.statement.as_ref().or(s.last_statement.as_ref())),
+            s.transaction.join("; "),
         ]
     };
     let head = [
@@ -39,9 +41,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         "host",
         "database",
         "command",
-        "time s",
+        "time",
         "transaction",
+        "state",
         "statement",
+        "in this transaction",
     ];
     table(&head, list.sessions.iter().map(row).collect());
     warn_incomplete(&list.unreachable, &list.stale);

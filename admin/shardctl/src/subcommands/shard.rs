@@ -27,7 +27,7 @@ pub(crate) enum Verb {
     ///
     /// Waits until a new shard has the reference tables and can be used.
     ///
-    /// An external server is of the other flavor (MySQL or MariaDB), and is used only to migrate tables.
+    /// An external server is used only to migrate tables, and is only read until their cutover.
     #[command(
         after_help = "Examples:\n  shardctl shard add s3 10.0.0.13 --dry-run\n  shardctl shard add \
         legacy 10.0.0.20 --external\n  shardctl shard add pg1 10.0.0.31,10.0.0.32 --engine postgres"

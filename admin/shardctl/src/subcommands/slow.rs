@@ -3,11 +3,12 @@
 use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
+use crate::digest_details::describe;
 use crate::output::{json, or_dash, printable, table, time};
 use crate::time_range::{RangeArgs, missing};
-use admin_types::statistics::{SlowHistory, SlowView};
+use admin_types::statistics::{DigestHistory, SlowHistory, SlowView};
 use stats::DigestId;
-use stats::formatting::{count, duration, shorten};
+use stats::formatting::{duration, shorten};
 
 /// Characters of a statement in the table.
 const TEXT_CHARS_MAX: usize = 60;
@@ -65,17 +66,7 @@ fn details(
     lines.extend(s.error.map(|code| format!("  error {code}")));
     if let Some(sampled) = s.evidence.as_ref().and_then(|e| e.execution.as_ref()) {
         lines.push(format!("  sampled on {}: {}", sampled.shard, sampled.state));
-        let plan = sampled.plan.iter();
-        lines.extend(plan.map(|r| {
-            format!(
-                "    {} {} {} {} rows  {}",
-                r.table,
-                r.access,
-                r.key,
-                count(r.rows),
-                r.extra
-            )
-        }));
+        lines.extend(sampled.plan.iter().map(|row| format!("    {row}")));
     }
     if let Some(diagnosis) = &s.diagnosis {
         lines.push(format!("  {}", diagnosis.finding));
@@ -113,6 +104,14 @@ pub(crate) async fn run(client: &Client, args: &Args) -> CliResult {
     if args.details && !history.statements.is_empty() {
         let lines = history.statements.iter().flat_map(details);
         lines.for_each(|line| println!("{}", printable(&line)));
+        let path = format!("/v1/history/digests?{}&order=slow", args.range.query()?);
+        let all: DigestHistory = client.get(&path).await?;
+        for digest in &all.digests {
+            let mut listed = history.statements.iter();
+            if listed.any(|slow| slow.statement.digest == Some(digest.id)) {
+                println!("{}", describe(digest, &all));
+            }
+        }
     } else {
         let head = ["ended", "time", "cause", "user", "digest", "statement"];
         table(&head, history.statements.iter().map(row).collect());

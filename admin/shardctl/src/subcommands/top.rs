@@ -2,13 +2,15 @@
 
 use crate::cli::Format;
 use crate::client::Client;
+use crate::digest_details::describe;
 use crate::output::{json, printable, table_text};
 use crate::time_range::{RangeArgs, missing};
 use crate::{CliError, CliResult};
 use admin_types::session::{ClientSession, SessionList};
-use admin_types::statistics::{DigestHistory, LoadList, LockList, LockWaitView};
+use admin_types::statistics::{ActivityHistory, DigestHistory, LoadList, LockList, LockWaitView};
 use meta_client::clock::now_ms;
 use serde::Serialize;
+use stats::activity::{ActivityLabels, average_sessions};
 use stats::formatting::{count, duration, percent, rate, shorten, span};
 use stats::{DigestView, LoadTotals};
 use std::io::IsTerminal;
@@ -29,6 +31,7 @@ const WRAP_ON: &str = "\x1b[?7h";
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   shardctl top
+  shardctl top --order errors --details
   shardctl top --since 24h --order slow --once")]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -46,15 +49,20 @@ pub(crate) struct Args {
     /// Print once and exit, as when the output is JSON or not a terminal.
     #[arg(long)]
     once: bool,
+    /// Print once, with the plans, errors and tags of each digest.
+    #[arg(long)]
+    details: bool,
 }
 
 /// What one update shows.
 #[derive(Serialize)]
 struct Screen {
     load: LoadList,
+    active: ActivityHistory,
     history: DigestHistory,
     sessions: SessionList,
     locks: LockList,
+    hot_keys: admin_types::statistics::HotKeyList,
 }
 
 fn statement(text: &str) -> String {
@@ -70,17 +78,22 @@ impl Screen {
             args.order,
             args.limit
         );
-        let (load, history, sessions, locks) = tokio::try_join!(
+        let active = format!("/v1/history/activity?{}", args.range.query()?);
+        let (load, active, history, sessions, locks) = tokio::try_join!(
             client.get(&load),
+            client.get(&active),
             client.get(&history),
             client.get("/v1/sessions"),
             client.get("/v1/locks")
         )?;
+        let keys = format!("/v1/history/keys?{}", args.range.query()?);
         Ok(Self {
             load,
+            active,
             history,
             sessions,
             locks,
+            hot_keys: client.get(&keys).await?,
         })
     }
 
@@ -94,18 +107,18 @@ impl Screen {
         let [p50, p99] = [500, 990].map(|q| duration(now.latency.quantile_floor(q)));
         let [qps, errors, slow] =
             [now.latency.count(), now.errors, now.slow].map(|n| rate(n, seconds));
+        let [opened, refused] = [now.connections, now.failed_logins].map(|n| rate(n, seconds));
         let sessions = self.sessions.sessions.len();
         let proxies = self.load.proxies;
         format!(
             "QPS {qps}  p50 {p50}  p99 {p99}  errors/s {errors}  slow/s {slow}  \
-             sessions {sessions}  proxies {proxies}"
+             sessions {sessions}  proxies {proxies}  connections/s {opened}  failed logins/s {refused}"
         )
     }
 
     fn digests(&self) -> String {
         let row = |d: &DigestView| {
             let totals = &d.stats.totals;
-            let causes = d.stats.main_causes();
             let unknown = if totals.slow > 0 { "unknown" } else { "-" };
             vec![
                 d.id.to_string(),
@@ -117,9 +130,10 @@ impl Screen {
                 duration(totals.mean_us()),
                 duration(d.stats.quantile_us(950)),
                 count(totals.slow),
-                causes
-                    .first()
-                    .map_or(unknown, |(cause, _)| cause.name())
+                count(totals.errors),
+                d.details.kind().to_string(),
+                d.main_cause()
+                    .map_or(unknown, |cause| cause.name())
                     .to_string(),
                 statement(&d.text),
             ]
@@ -131,10 +145,27 @@ impl Screen {
             "average",
             "p95",
             "slow",
+            "errors",
+            "plan",
             "cause",
             "statement",
         ];
         table_text(&head, self.history.digests.iter().map(row).collect())
+    }
+
+    fn active(&self) -> String {
+        let activity = &self.active.activity;
+        let sessions = |us| format!("{:.2}", average_sessions(us, self.active.recorded_s));
+        let mut rows = Vec::new();
+        for name in ActivityLabels::NAMES {
+            let limit = if name == "wait" { ROWS_MAX } else { 2 };
+            let known = activity.by(name).into_iter().filter(|r| !r.0.is_empty());
+            for (value, us) in known.take(limit) {
+                let value = statement(activity.display(value));
+                rows.push(vec![name.to_string(), sessions(us), value]);
+            }
+        }
+        table_text(&["by", "sessions", "value"], rows)
     }
 
     fn running(&self) -> String {
@@ -179,11 +210,21 @@ impl Screen {
             coverage.range,
             self.digests()
         );
+        text += &format!("\nAverage active sessions\n{}", self.active());
         text += &format!(
             "\nRunning\n{}\nLock waits\n{}",
             self.running(),
             self.lock_waits()
         );
+        for key in self
+            .hot_keys
+            .keys
+            .iter()
+            .take(ROWS_MAX)
+            .filter(|key| key.is_hot)
+        {
+            text += &format!("Hot key: {}\n", printable(&key.to_string()));
+        }
         text.extend(
             missing(coverage)
                 .chain(self.locks.errors.clone())
@@ -199,7 +240,14 @@ pub(crate) async fn run(client: &Client, args: &Args) -> CliResult {
         return json(&first);
     }
     let mut text = first.text();
-    if args.once || !std::io::stdout().is_terminal() {
+    for digest in first.history.digests.iter().filter(|_| args.details) {
+        text += &format!("\n{}", describe(digest, &first.history));
+        let wait = first.active.activity.main_wait(&digest.id.to_string());
+        text.extend(wait.map(|wait| format!("  {wait}\n")));
+        let peak = first.active.activity.peak(&digest.id.to_string());
+        text.extend(peak.map(|peak| format!("  {peak}\n")));
+    }
+    if args.once || args.details || !std::io::stdout().is_terminal() {
         print!("{text}");
         return Ok(0);
     }

@@ -89,11 +89,11 @@ async fn list(client: &Client) -> CliResult {
             b.transaction.clone(),
             b.coordinator.clone(),
             b.shard.clone(),
-            format!("{:.1}", b.age_ms as f64 / 1000.0),
+            stats::formatting::millis(b.age_ms),
             b.decision.clone(),
         ]
     };
-    let head = ["transaction", "coordinator", "shard", "age s", "decision"];
+    let head = ["transaction", "coordinator", "shard", "age", "decision"];
     table(&head, list.branches.iter().map(row).collect());
     for s in &list.unreachable {
         eprintln!("cannot list the branches on shard {}: {}", s.shard, s.error);

@@ -19,6 +19,7 @@ impl Catalog {
         if command.may_start_index_jobs() {
             next.start_index_jobs();
         }
+        next.keep_stream_exact(self)?;
         next.assert_follows(self);
         Ok(next)
     }
@@ -87,6 +88,7 @@ impl Catalog {
             Command::JobSteps(steps) => steps.iter().try_for_each(|step| self.change(step))?,
             Command::Index(command) => self.apply_index_command(command)?,
             Command::Partition(command) => self.apply_partition_command(command)?,
+            Command::Stream(command) => self.change_stream(command)?,
             Command::StartBackupJob(job) => self.start_backup_job(job)?,
             Command::EndBackupJob { job, .. } => drop(self.backups.jobs.remove(job)),
             Command::StartReshard(new) => self.start_reshard(new)?,

@@ -8,8 +8,9 @@ use super::InvalidSharding;
 use super::{Bounds, Partition};
 use crate::function::{BoundLiteral, FunctionKind, NoPartition, RangeBound};
 use crate::hash_slot::{SLOTS, slot_of};
-use crate::key::{HashText, KeyType, KeyUsage, KeyValue};
+use crate::key::{HashText, KeyType, KeyUsage, KeyValue, Unroutable};
 use crate::model::ShardId;
+use crate::text::{TextRule, sorts_below_padding};
 use smallvec::SmallVec;
 
 /// A compiled sharding function, which maps a key to its partition and shard.
@@ -101,7 +102,7 @@ impl CompiledFunction {
                 of.get(range).copied().ok_or(NoPartition)
             }
             CompiledKind::Range { uppers } => {
-                let at = uppers.partition_point(|u| below_or_equal(u, key));
+                let at = uppers.partition_point(|u| below_or_equal(u, key, &self.types));
                 if at == uppers.len() {
                     Err(NoPartition)
                 } else {
@@ -160,16 +161,28 @@ impl CompiledFunction {
 
 /// Returns true if the exclusive upper bound is at or below `key`, so that the key belongs to a later
 /// partition.
-fn below_or_equal(upper: &[RangeBound], key: &[KeyValue]) -> bool {
-    for (u, k) in upper.iter().zip(key) {
+fn below_or_equal(upper: &[RangeBound], key: &[KeyValue], types: &[KeyType]) -> bool {
+    for ((u, k), kind) in upper.iter().zip(key).zip(types) {
         match u {
             RangeBound::MaxValue => return false,
-            RangeBound::Value(u) if u < k => return true,
+            RangeBound::Value(u) if u < k => return !is_below_padded(k, u, kind),
             RangeBound::Value(u) if u > k => return false,
             RangeBound::Value(_) => {}
         }
     }
     true
+}
+
+/// Returns true for a key such as `'m\t'`, which a server sorts before the bound `'m'`.
+fn is_below_padded(key: &KeyValue, bound: &KeyValue, kind: &KeyType) -> bool {
+    match (key, bound, kind) {
+        (KeyValue::Bytes(key), KeyValue::Bytes(bound), KeyType::Text { collation, .. }) => {
+            // The key's own rule also pads a CHAR column whose collation does not.
+            sorts_below_padding(key, bound)
+                && TextRule::of_collation(collation).is_some_and(|rule| rule.pad_space)
+        }
+        _ => false,
+    }
 }
 
 fn wrong_kind(p: &Partition) -> String {
@@ -212,6 +225,12 @@ fn value_of(kind: &KeyType, upper: &BoundLiteral) -> Result<KeyValue, String> {
             Ok(n) => kind.from_int(n, KeyUsage::Compare),
             Err(_) => kind.from_decimal(n, KeyUsage::Compare),
         },
+        BoundLiteral::Text(s)
+            if matches!(kind, KeyType::Text { rule, .. } if rule.pad_space)
+                && s.bytes().any(|b| b < b' ') =>
+        {
+            Err(Unroutable("it has control characters"))
+        }
         // Unlike in a comparison, a string bound for a DECIMAL means its exact digits, not the nearest
         // double.
         BoundLiteral::Text(s) => {

@@ -25,6 +25,8 @@ pub enum JobType {
     Index,
     /// A backup, its verification or deletion, or the backup schedule.
     Backup,
+    /// The producer of the change stream.
+    Stream,
 }
 
 impl JobType {
@@ -37,6 +39,7 @@ impl JobType {
             JobType::Provision => "provision",
             JobType::Index => "index",
             JobType::Backup => "backup",
+            JobType::Stream => "stream",
         }
     }
 }
@@ -190,6 +193,7 @@ impl Catalog {
         });
         let jobs = jobs.chain(self.provisioning_jobs().map(|job| job.lease));
         let jobs = jobs.chain(self.backups.leases());
+        let jobs = jobs.chain(self.active_stream().map(|stream| stream.lease()));
         jobs.chain(self.reshards.iter().map(|(id, reshard)| JobLease {
             id: *id,
             job_type: JobType::Reshard,
@@ -227,6 +231,12 @@ impl Catalog {
         }
         if self.backups.jobs.contains_key(&id) {
             return self.backups.transition(id, transition);
+        }
+        if let JobTransition::TakeOver { by, .. } = transition
+            && let Some(stream) = self.stream.as_mut().filter(|stream| stream.job == id)
+        {
+            stream.owner = by;
+            return Ok(());
         }
         let job = self.job_mut(id)?;
         // Once the shards have applied a statement, resuming it repeats nothing.

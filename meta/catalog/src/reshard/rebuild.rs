@@ -3,6 +3,7 @@
 use super::{Goal, NewReshard, ReshardPhase, TableMove};
 use crate::definition::TableDefinition;
 use crate::model::{Catalog, Table, TableName};
+use crate::stream::StreamStatement;
 use errors::number::ER_DUP_ENTRY;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -40,6 +41,9 @@ pub struct Conversion {
     pub is_reversible: bool,
     /// True if only the build of a global index after the cutover can show that a key is unique.
     pub needs_index_check: bool,
+    /// What the change stream gets at the cutover.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub streamed: Vec<StreamStatement>,
 }
 
 /// The server error that has ended a job.
@@ -78,6 +82,16 @@ impl NewReshard {
     pub fn conversion(&self) -> Option<(&TableName, &Conversion)> {
         let mut tables = self.tables.iter();
         tables.find_map(|moved| Some((&moved.name, &**moved.conversion()?)))
+    }
+
+    /// Sets [`Conversion::streamed`], if the job is an online rebuild.
+    pub fn set_streamed(&mut self, statements: Vec<StreamStatement>) {
+        for moved in &mut self.tables {
+            if let Some(Rebuild::Altered(conversion)) = &mut moved.rebuild {
+                Arc::make_mut(conversion).streamed = statements;
+                return;
+            }
+        }
     }
 
     /// Returns false for a rebuild that loses data, whose old table cannot be kept up to date.

@@ -53,6 +53,7 @@ impl Catalog {
             goal: Goal::CutOver,
             limits: ReshardLimits::default(),
             method: Default::default(),
+            objects: None,
         })
     }
 

@@ -53,6 +53,7 @@ fn spread_spec(c: &Catalog) -> NewReshard {
     });
     NewReshard {
         method: Default::default(),
+        objects: None,
         text: "spread".into(),
         tables: tables.collect(),
         joins: Vec::new(),

@@ -1,4 +1,4 @@
-//! Routes non-ASCII strings under a case-insensitive collation by the weights that a server reports for them.
+//! Routes strings under a case-insensitive collation by the weights that a server reports for them.
 //!
 //! Equal strings have equal weights. The weight of an ASCII character is encoded as that character, so that
 //! 'é' is routed like 'e' if the collation treats them as equal. Any other weight is encoded as its bytes.
@@ -8,6 +8,8 @@
 pub const PRINTABLE: std::ops::Range<u8> = 0x20..0x7f;
 /// Prefix for a weight that no ASCII character has. It sorts after ASCII, as those weights do.
 const OTHER: u8 = 0xff;
+/// Prefix for a weight below that of a space, such as a tab's.
+const BELOW_SPACE: u8 = 0;
 
 /// The weights of ASCII characters under a collation.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,11 +58,8 @@ impl Weights {
         for weight in weights.chunks(self.unit) {
             match self.character(weight) {
                 Some(c) => out.push(c),
-                None if weight < space => {
-                    return Err("it has characters that sort below padding spaces");
-                }
                 None => {
-                    out.push(OTHER);
+                    out.push(if weight < space { BELOW_SPACE } else { OTHER });
                     out.extend_from_slice(weight);
                 }
             }
@@ -92,7 +91,8 @@ mod tests {
             w.canonical(&[0, b'A', 4, 0x16], true).unwrap(),
             b"A\xff\x04\x16"
         );
-        assert!(w.canonical(&[0, 9], true).is_err() && w.canonical(&[0], true).is_err());
+        assert_eq!(w.canonical(&[0, 9, 0, b' '], true).unwrap(), [0, 0, 9]);
+        assert!(w.canonical(&[0], true).is_err());
     }
 
     #[test]

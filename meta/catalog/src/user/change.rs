@@ -33,6 +33,10 @@ pub enum AccountAction {
     Rename(UserName),
     /// Sets the password at a time.
     SetPassword(Verifiers, u64),
+    /// Sets the password at a time, and keeps the current one valid as the old password.
+    RotatePassword(Verifiers, u64),
+    /// Discards the old password.
+    DiscardOldPassword,
     /// Sets a login option at a time.
     SetOption(LoginOption, u64),
     /// Grants privileges.
@@ -47,6 +51,20 @@ pub enum AccountAction {
     RevokeRole(String),
     /// Sets the roles that are active after login.
     SetDefaultRoles(BTreeSet<String>),
+}
+
+impl AccountAction {
+    /// Returns true if a version with catalog format 6 would not understand or accept the action.
+    pub(crate) fn needs_format_7(&self) -> bool {
+        match self {
+            Self::RotatePassword(..) | Self::DiscardOldPassword => true,
+            Self::SetPassword(password, _) => password.mysql_sha2().is_some(),
+            Self::Grant(level, _) | Self::Revoke(level, _) => {
+                matches!(level, GrantLevel::Pattern(_) | GrantLevel::Column(..))
+            }
+            _ => false,
+        }
+    }
 }
 
 /// Why an [`AccountChange`] is not possible.
@@ -84,6 +102,12 @@ impl AccountChange {
             AccountAction::Drop => format!("dropped user {name}"),
             AccountAction::Rename(to) => format!("renamed user {name} to {}", to.key()),
             AccountAction::SetPassword(..) => format!("changed the password of user {name}"),
+            AccountAction::RotatePassword(..) => {
+                format!("changed the password of user {name}, retaining the old one")
+            }
+            AccountAction::DiscardOldPassword => {
+                format!("discarded the old password of user {name}")
+            }
             AccountAction::SetOption(LoginOption::Blocked, _) => {
                 format!("blocked user {name} after failed logins")
             }
@@ -217,6 +241,29 @@ impl Catalog {
 }
 
 impl User {
+    fn revoke(&mut self, level: &GrantLevel, set: PrivilegeSet) -> Result<(), AccountRefusal> {
+        // As on a server, a REVOKE on a table applies to its columns too.
+        let mut levels = vec![level.clone()];
+        if let GrantLevel::Table(table) = level {
+            let columns = self.privileges.columns_of(table);
+            levels.extend(
+                columns.map(|(name, _)| GrantLevel::Column(table.clone(), name.to_string())),
+            );
+        }
+        let has_grant = match level {
+            GrantLevel::Global => true,
+            GrantLevel::Column(..) => self.privileges.at(level).has_any(set),
+            _ => levels
+                .iter()
+                .any(|level| !self.privileges.at(level).is_empty()),
+        };
+        for level in &levels {
+            self.privileges
+                .set(level, self.privileges.at(level).without(set));
+        }
+        has_grant.then_some(()).ok_or(AccountRefusal::NoGrant)
+    }
+
     fn change(&mut self, action: &AccountAction) -> Result<(), AccountRefusal> {
         match action {
             AccountAction::SetPassword(..) | AccountAction::SetOption(..) if self.is_role => {
@@ -225,9 +272,21 @@ impl User {
             AccountAction::SetPassword(password, now_ms) => {
                 password.check()?;
                 self.password = password.clone();
+                self.old_password
+                    .take_if(|old| !old.shares_plugin_with(password));
                 self.policy.is_expired = false;
                 self.policy.password_set_ms = *now_ms;
             }
+            AccountAction::RotatePassword(password, now_ms) => {
+                if !self.password.shares_plugin_with(password) {
+                    let why =
+                        "it has no current password for the same authentication plugin to retain";
+                    return Err(AccountRefusal::Invalid(why.into()));
+                }
+                self.old_password = Some(self.password.clone());
+                self.change(&AccountAction::SetPassword(password.clone(), *now_ms))?;
+            }
+            AccountAction::DiscardOldPassword => self.old_password = None,
             AccountAction::SetOption(option, now_ms) => self.policy.set(*option, *now_ms),
             AccountAction::Grant(level, set) | AccountAction::Revoke(level, set) => {
                 if !level
@@ -237,13 +296,9 @@ impl User {
                 {
                     return Err(AccountRefusal::WrongLevel);
                 }
-                let held = self.privileges.at(level);
                 match action {
-                    AccountAction::Grant(..) => self.privileges.set(level, held.with(*set)),
-                    _ if held.is_empty() && *level != GrantLevel::Global => {
-                        return Err(AccountRefusal::NoGrant);
-                    }
-                    _ => self.privileges.set(level, held.without(*set)),
+                    AccountAction::Grant(..) => self.privileges.extend([(level.clone(), *set)]),
+                    _ => self.revoke(level, *set)?,
                 }
             }
             AccountAction::RevokeAll => self.privileges = Grants::default(),

@@ -1,6 +1,7 @@
 //! Account names, and the clients that their host part matches. Host names are never resolved, as on a server
 //! with `skip_name_resolve`.
 
+use super::pattern::is_like;
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -68,24 +69,7 @@ pub(super) fn specificity(host: &str, client: IpAddr) -> Option<(u8, usize)> {
     let rank = host.find(['%', '_']).map_or((3, 0), |literal| {
         (0, literal + usize::from(host != ANY_HOST))
     });
-    is_like(host.as_bytes(), client.to_string().as_bytes()).then_some(rank)
-}
-
-/// Matches a LIKE pattern without escapes.
-fn is_like(pattern: &[u8], text: &[u8]) -> bool {
-    // Whether the pattern so far matches each prefix of the text.
-    let mut matches = vec![false; text.len() + 1];
-    matches[0] = true;
-    for symbol in pattern {
-        if *symbol == b'%' {
-            (1..=text.len()).for_each(|n| matches[n] |= matches[n - 1]);
-        } else {
-            for n in (0..=text.len()).rev() {
-                matches[n] = n > 0 && matches[n - 1] && [b'_', text[n - 1]].contains(symbol);
-            }
-        }
-    }
-    matches[text.len()]
+    is_like(host, &client.to_string()).then_some(rank)
 }
 
 #[cfg(test)]

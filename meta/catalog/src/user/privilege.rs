@@ -104,6 +104,8 @@ impl PrivilegeSet {
         Trigger,
         DeleteHistory,
     ]));
+    /// The privileges that can be granted on a column.
+    pub const OF_COLUMNS: Self = Self::of(&[Select, Insert, Update, References]);
     /// ALL PRIVILEGES on a routine.
     pub const OF_ROUTINES: Self = Self::of(&[Execute, AlterRoutine]);
     /// ALL PRIVILEGES on a database.

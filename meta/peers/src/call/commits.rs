@@ -32,3 +32,44 @@ pub struct CommitsRequest {
     /// Global transaction ids, as clients see them.
     pub gids: Vec<String>,
 }
+
+/// The stages of the commit lock, in order. Each also holds the writes of the one before.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LockStage {
+    /// Statements that commit by themselves. Those in flight may wait for the locks of open transactions.
+    Statements,
+    /// The commits of sessions that already hold locks.
+    Commits,
+}
+
+/// Takes a stage of the commit lock. The proxy replies once no write of that stage is in flight.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockCommits {
+    /// Id of the holder.
+    pub holder: u64,
+    /// The writes to hold.
+    pub stage: LockStage,
+}
+
+impl LockCommits {
+    /// The proxy does not wait for a write that has run for longer.
+    pub const WRITE_TIME_MAX: Duration = Duration::from_secs(2);
+}
+
+/// Why a proxy has refused a [`LockCommits`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum WriteGateBusy {
+    /// The lock is not the caller's.
+    #[error("another session holds the read lock")]
+    Locked,
+    /// A write of the session with this id has not ended in time.
+    #[error("session {0} is running a long write or schema change (see SHOW PROCESSLIST)")]
+    SlowWrite(u32),
+}
+
+/// Releases a [`LockCommits`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnlockCommits {
+    /// Id of the holder.
+    pub holder: u64,
+}

@@ -11,6 +11,9 @@ pub struct CountersRequest {}
 /// that wait for a connection.
 pub const POOL_STATES: [&str; 4] = ["leased", "pipelined", "idle", "waiting"];
 
+/// Name of the longest time that a session has been idle in its transaction.
+pub const IDLE_TRANSACTION_S: &str = "idle_transaction_s";
+
 /// Name prefix of the restart counter of a background task that has panicked recently.
 pub const FAILING_TASK: &str = "failing_task_";
 

@@ -30,3 +30,19 @@ pub struct PollRequest {
     /// The caller's catalog epoch. An older catalog may lack a shard, or name a former primary.
     pub epoch: u64,
 }
+
+/// Asks for an inspection that is newer than the caller's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InspectionRequest {
+    /// The version that the caller has.
+    pub version: u64,
+}
+
+/// The result of an inspection, which the proxies copy from each other.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SharedInspection {
+    /// Higher for a later inspection; 0 before the first.
+    pub version: u64,
+    /// The result, as the control plane has encoded it.
+    pub json: String,
+}

@@ -2,6 +2,7 @@
 
 use super::SessionScope;
 use serde::{Deserialize, Serialize};
+use stats::evidence::ObservedWait;
 
 /// Requests the session list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,10 +30,19 @@ pub struct SessionView {
     pub seconds: u64,
     /// The running statement, possibly truncated.
     pub statement: Option<String>,
+    /// Likewise the last statement, if the session is idle in a transaction.
+    pub last_statement: Option<String>,
     /// A transaction is open.
     pub in_transaction: bool,
+    /// The latest finished statements of the open transaction, without literals.
+    #[serde(default)]
+    pub transaction: Vec<String>,
     /// Why server connections are pinned to the session.
     pub pins: String,
+    /// What the running statement was last seen doing.
+    pub state: Option<String>,
+    /// Its wait inside the proxy.
+    pub hold: Option<ObservedWait>,
     /// Progress of a long statement.
     pub progress: String,
     /// The resharding job whose cutover this session's transaction blocks.

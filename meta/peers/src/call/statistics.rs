@@ -51,4 +51,6 @@ pub struct ThreadAddress {
 pub struct ThreadClientsRequest {
     /// The threads.
     pub threads: Vec<ThreadAddress>,
+    /// Asks for the transactions that used them at this recent time instead, in Unix milliseconds.
+    pub at_ms: Option<u64>,
 }

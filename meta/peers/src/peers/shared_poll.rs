@@ -2,7 +2,7 @@
 //! oldest confirms a recent one that found nothing. After any failure, each proxy polls for itself.
 
 use super::Peers;
-use crate::call::{PollRequest, PollTask};
+use crate::call::{PollRequest, PollTask, SharedInspection};
 use std::collections::BTreeMap;
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
@@ -116,6 +116,12 @@ impl Peers {
         let polls = self.clean_polls();
         let latest = polls.get(&request.task);
         latest.is_some_and(|poll| poll.covers(request, Instant::now()))
+    }
+
+    /// Locks the latest inspection that this proxy has.
+    pub fn inspection(&self) -> MutexGuard<'_, SharedInspection> {
+        let latest = self.0.inspection.lock();
+        latest.unwrap_or_else(PoisonError::into_inner)
     }
 
     fn clean_polls(&self) -> MutexGuard<'_, BTreeMap<PollTask, CleanPoll>> {

@@ -88,6 +88,7 @@ async fn plan(
         database: client.database.name(),
         mariadb: worker.flavor.get().mariadb,
         now_ms: meta_client::clock::now_ms(),
+        allows_missing_objects: false,
         verifiers: &lookup,
     };
     let mut plan = AccountPlan::new(&catalog);

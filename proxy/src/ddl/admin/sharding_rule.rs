@@ -1,5 +1,6 @@
 //! Statements that manage sharding rules, start resharding, and cancel DDL jobs.
 
+use crate::ddl::job::ownership::check_abandonable;
 use crate::ddl::lock::ddl_lock;
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
@@ -58,6 +59,9 @@ pub(crate) async fn run(
         _ => false,
     };
     if !is_done {
+        if let Command::AbandonJob { job } = &command {
+            check_abandonable(&executor.worker.catalog(), *job)?;
+        }
         let catalog = executor.propose(command).await?;
         executor.await_propagation(catalog.epoch).await;
     }

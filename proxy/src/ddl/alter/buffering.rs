@@ -5,6 +5,7 @@
 use super::planning::ShardPlan;
 use crate::ddl::DdlExecutor;
 use crate::ddl::job::progress::ActiveJob;
+use crate::ddl::lock::metadata_locks::LOCK_WAIT_MIN;
 use crate::session::ExecError;
 use catalog::job::AlterStage;
 use catalog::reshard::claims_on;
@@ -12,6 +13,7 @@ use catalog::{Command, Table, TableName};
 use errors::DdlError;
 use peers::BarrierError;
 use router::plan::ddl::alter_method::AlterMethod;
+use stats::evidence::METADATA_LOCK;
 use std::time::Duration;
 use supervisor::Backoff;
 use tokio::task::JoinHandle;
@@ -35,7 +37,7 @@ impl Drop for ReleaseTimer {
 
 impl DdlExecutor<'_> {
     /// Returns the parents and children of `table`. Servers lock them too, and their undo triggers use it.
-    pub(super) fn related_tables(&self, table: &Table) -> Vec<TableName> {
+    pub(crate) fn related_tables(&self, table: &Table) -> Vec<TableName> {
         let catalog = self.worker.catalog();
         let refers = |child: &Table, parent: &Table| {
             let mut keys = child.definition.foreign_keys.iter();
@@ -109,16 +111,47 @@ impl DdlExecutor<'_> {
     /// undo logs if the plan outdates them. Returns the timer of a change that takes long.
     pub(super) async fn take_table(
         &mut self,
-        job: &ActiveJob,
+        job: &mut ActiveJob,
         plan: &ShardPlan,
         limit: Duration,
     ) -> Result<Option<ReleaseTimer>, ExecError> {
+        self.drain(job, limit).await?;
+        if !plan.keeps_undo_logs {
+            // No proxy may create the undo logs again before the change is complete.
+            let epoch = self.set_stage(job, AlterStage::Buffering).await?;
+            self.await_epoch(epoch, &job.objects).await?;
+            self.disable_undo_logs(job).await?;
+        }
+        let delay = match plan.method {
+            AlterMethod::Instant | AlterMethod::Small => return Ok(None),
+            AlterMethod::InPlace => START_TIME,
+            AlterMethod::Direct | AlterMethod::Rebuild => self.pause_limit(),
+        };
+        Ok(Some(ReleaseTimer(self.spawn_release(job, delay))))
+    }
+
+    /// Holds the writes to the tables of a job other than ALTER TABLE, and lets reads go on.
+    pub(crate) async fn take_tables_from_writers(
+        &mut self,
+        job: &mut ActiveJob,
+    ) -> Result<(), ExecError> {
+        let limit = if self.client.ddl.has_nowait {
+            LOCK_WAIT_MIN
+        } else {
+            self.lock_wait_timeout()
+        };
+        self.drain(job, limit).await?;
+        self.disable_undo_logs(job).await
+    }
+
+    async fn drain(&mut self, job: &mut ActiveJob, limit: Duration) -> Result<(), ExecError> {
         let began = Instant::now();
         let mut waits = Backoff::doubling(FIRST_WAIT, Duration::MAX);
         loop {
+            let _shown = self.client.info.show_wait(METADATA_LOCK, None);
             let wait = waits.next_pause_up_to(self.pause_limit() / 2);
-            if self.try_drain(job, wait).await? {
-                break;
+            if self.try_drain(job, wait).await? && self.try_hold_writes(job, wait).await? {
+                return Ok(());
             }
             let epoch = self.set_stage(job, AlterStage::Online).await?;
             let Some(left) = limit.checked_sub(began.elapsed()) else {
@@ -132,18 +165,6 @@ impl DdlExecutor<'_> {
             self.cancellable(pause).await?;
             self.await_epoch(epoch, &job.objects).await?;
         }
-        if !plan.keeps_undo_logs {
-            // No proxy may create the undo logs again before the change is complete.
-            let epoch = self.set_stage(job, AlterStage::Buffering).await?;
-            self.await_epoch(epoch, &job.objects).await?;
-            self.disable_undo_logs(job).await?;
-        }
-        let delay = match plan.method {
-            AlterMethod::Instant | AlterMethod::Small => return Ok(None),
-            AlterMethod::InPlace => START_TIME,
-            AlterMethod::Direct | AlterMethod::Rebuild => self.pause_limit(),
-        };
-        Ok(Some(ReleaseTimer(self.spawn_release(job, delay))))
     }
 
     /// Starts buffering, and returns true if the transactions on the tables end within `wait`.

@@ -179,8 +179,11 @@ impl DdlExecutor<'_> {
         }
         let keeps_undo_logs =
             without_defaults(&probed.definition) == without_defaults(&table.definition);
+        // MariaDB stores a long unique key in a hidden column.
+        self.client.ddl.keeps_rows |=
+            clauses.only_adds_indexes && !probed.create.contains("USING HASH");
         let facts = AlterFacts {
-            algorithm: probed.algorithm,
+            algorithm: self.algorithm_for_writers(clauses, probed.algorithm),
             may_diverge: shards.len() > 1 && can_fail(request, &probed),
             outdates_undo_logs: has_undo_logs && !keeps_undo_logs,
             must_stay_online,
@@ -203,6 +206,21 @@ impl DdlExecutor<'_> {
         }
         lock.release().await;
         Ok(AlterPlan::OnShards(plan))
+    }
+
+    /// Counts a long change in place as blocking if the change stream holds writes until its end.
+    fn algorithm_for_writers(
+        &self,
+        clauses: &AlterClauses,
+        algorithm: ServerAlgorithm,
+    ) -> ServerAlgorithm {
+        let holds_writes = self.worker.catalog().is_streaming() && !self.client.ddl.keeps_rows;
+        match algorithm {
+            ServerAlgorithm::InPlace if holds_writes && !clauses.only_drops_indexes => {
+                ServerAlgorithm::Blocking
+            }
+            _ => algorithm,
+        }
     }
 
     /// Checks that PostgreSQL can hold the new definition. Its shards come last, so a statement that the rows

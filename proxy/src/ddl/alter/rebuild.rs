@@ -98,10 +98,18 @@ impl DdlExecutor<'_> {
             time_zone: time_zone.unwrap_or_default().trim_matches('\''),
             postpones_cutover: self.client.online_ddl == OnlineDdlMode::Postpone,
         };
-        let job = match plan_rebuild(&catalog, planned) {
+        let mut job = match plan_rebuild(&catalog, planned) {
             Ok(job) => job,
             Err(refusal) => return Ok(Err(refusal.to_string())),
         };
+        let is_checked_late = job.conversion().is_some_and(|(_, c)| c.needs_index_check);
+        if is_checked_late && catalog.is_streaming() && self.client.ddl.keeps_rows {
+            return Ok(Err(
+                "the change stream needs its unique keys verified first".to_string(),
+            ));
+        }
+        let sql = request.clauses.with_default_options(request.run.text);
+        job.set_streamed(Vec::from_iter(self.stream_statement(&sql).await?));
         let shared = &self.worker.shared;
         let report = run_preflight(shared.meta.clone(), shared.directory.clone(), &job);
         let report = self.cancellable(report).await?;

@@ -7,7 +7,7 @@ use crate::ddl::job::progress::ActiveJob;
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::DdlPhase;
-use catalog::{JobKind, ShardId, Table, TableName};
+use catalog::{JobKind, SameName, ShardId, Table, TableName};
 use errors::number::{
     ER_PARSE_ERROR, ER_UNKNOWN_CHARACTER_SET, ER_UNKNOWN_COLLATION, ER_UNKNOWN_DATA_TYPE,
 };
@@ -55,7 +55,9 @@ impl DdlExecutor<'_> {
         let mut redefined = Vec::new();
         for action in actions {
             if let AlterAction::Redefined { column, tokens } = action
-                && keys.indexed_keys().any(|key| key.has(column))
+                && keys
+                    .indexed_keys()
+                    .any(|key| key.parts().any(|part| column.is_name(part.name)))
             {
                 let target = RedefinedColumn {
                     table,

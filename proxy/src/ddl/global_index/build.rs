@@ -195,8 +195,18 @@ impl DdlExecutor<'_> {
         mut table: Table,
         mut phase: DdlPhase,
     ) -> Result<(), ExecError> {
+        let recorded = self.phase_of(job);
+        let takes_back_all = |keys: &[String]| match &recorded {
+            DdlPhase::Indexing { added_keys } => added_keys == keys,
+            _ => false,
+        };
         // Each round but the last drops a key.
         loop {
+            if let DdlPhase::DroppingKeys { keys, .. } = &phase
+                && !takes_back_all(keys)
+            {
+                self.stop_stream(job, keys).await?;
+            }
             self.drop_keys(job, &mut table, &phase).await?;
             let Some(failure) = self.build_indexes(job, &mut table, &phase).await? else {
                 break;

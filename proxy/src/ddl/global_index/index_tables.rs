@@ -58,7 +58,7 @@ impl DdlExecutor<'_> {
             let cost = DdlError::GlobalIndexCost {
                 key: key.name.clone(),
                 table: table.name.to_string(),
-                columns: key.columns.join(", "),
+                columns: key.part_names().join(", "),
             };
             self.notes.note(&cost.into());
         }

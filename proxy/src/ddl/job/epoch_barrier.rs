@@ -6,10 +6,12 @@ use crate::session::ExecError;
 use catalog::{Placement, TableName};
 use errors::{ClientError, DdlError};
 use peers::{BarrierError, BarrierTarget};
+use stats::evidence::METADATA_LOCK;
 use std::time::Duration;
 
 /// The `lock_wait_timeout` of a session that has not set it, in seconds; MariaDB's default.
 const LOCK_WAIT_S: u64 = 86_400;
+const HOLDER_LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 impl DdlExecutor<'_> {
     /// Waits until every proxy plans with this epoch and no statement on `objects` uses an older one. The
@@ -76,7 +78,26 @@ impl DdlExecutor<'_> {
             except: Some(self.client.info.id),
         };
         let reached = peers.wait_for_epoch(&wanted, peers.timeouts(statements));
-        self.cancellable(reached).await
+        tokio::select! {
+            reached = self.cancellable(reached) => reached,
+            never = Box::pin(self.show_holders(&wanted)) => match never {},
+        }
+    }
+
+    async fn show_holders(&self, wanted: &BarrierTarget) -> std::convert::Infallible {
+        let peers = &self.worker.shared.peers;
+        let literals = self.worker.shared.statistics.literals();
+        let mut shown = None;
+        loop {
+            tokio::time::sleep(HOLDER_LOOKUP_INTERVAL).await;
+            let check = peers.wait_for_epoch(wanted, peers.timeouts(Duration::ZERO));
+            if let Err(BarrierError::InUse { statement, .. }) = check.await {
+                let mut all = sampling::clients(peers, literals).await.into_iter();
+                let holder = all.find_map(|(c, _)| (c.session? == statement.session).then_some(c));
+                drop(shown.take());
+                shown = Some(self.client.info.show_wait(METADATA_LOCK, holder));
+            }
+        }
     }
 
     pub(crate) fn lock_wait_timeout(&self) -> Duration {

@@ -58,22 +58,37 @@ impl DdlExecutor<'_> {
         objects: Vec<TableName>,
         shards: &[ShardId],
     ) -> Result<ActiveJob, ExecError> {
-        self.start_staged_job(statement, objects, shards, None)
-            .await
+        let mut related = self.tables_to_hold(&objects);
+        if related.is_empty() {
+            return self
+                .start_staged_job(statement, objects, shards, None)
+                .await;
+        }
+        // The stages let open transactions finish before their writes are held.
+        related.retain(|table| !objects.contains(table));
+        let mut job =
+            Box::pin(self.start_staged_job(statement, objects, shards, Some(related))).await?;
+        if !job.resumed
+            && let Err(why) = Box::pin(self.take_tables_from_writers(&mut job)).await
+        {
+            self.abandon_unless_begun(&job).await?;
+            return Err(why);
+        }
+        Ok(job)
     }
 
     /// Like [`Self::start_job`]. With `related`, the job goes through stages, and starts with its undo logs.
     pub(crate) async fn start_staged_job(
         &mut self,
-        statement: &str,
+        sql: &str,
         objects: Vec<TableName>,
         shards: &[ShardId],
         related: Option<Vec<TableName>>,
     ) -> Result<ActiveJob, ExecError> {
         let shards = &self.worker.catalog().with_dialect_shard(shards);
         let planned = self.planned_keys.as_ref();
-        let sent = planned.and_then(|keys| keys.client_statement(statement));
-        let statement = sent.as_deref().unwrap_or(statement);
+        let sent = planned.and_then(|keys| keys.client_statement(sql));
+        let statement = sent.as_deref().unwrap_or(sql);
         // A database instead copies the default collation of one shard.
         if objects.iter().any(|o| !o.table.is_empty()) {
             Box::pin(self.check_charsets(statement, shards)).await?;
@@ -116,12 +131,10 @@ impl DdlExecutor<'_> {
                 job.shards[n].1 = job.sent(n, "rows may have been inserted since");
             }
         }
-        // A proxy that has not seen the job could plan against the old schema while it changes.
         let mut ready = if job.resumed {
             Ok(())
         } else {
-            self.await_epoch(self.worker.catalog().epoch, &job.objects)
-                .await
+            Box::pin(self.prepare_first_attempt(&mut job, sql)).await
         };
         if ready.is_ok() && !self.keeps_undo_logs(&job) {
             ready = self.disable_undo_logs(&job).await;
@@ -131,6 +144,24 @@ impl DdlExecutor<'_> {
             return Err(why);
         }
         Ok(job)
+    }
+
+    async fn prepare_first_attempt(
+        &mut self,
+        job: &mut ActiveJob,
+        sql: &str,
+    ) -> Result<(), ExecError> {
+        job.streamed.statement = self.stream_statement(sql).await?;
+        if let (Some(statement), [database]) = (&mut job.streamed.statement, &job.objects[..])
+            && database.table.is_empty()
+        {
+            // Consumers filter by it.
+            statement.database = Some(database.database.clone());
+        }
+        self.check_holdable(job).await?;
+        // A proxy that has not seen the job could plan against the old schema while it changes.
+        self.await_epoch(self.worker.catalog().epoch, &job.objects)
+            .await
     }
 
     /// Runs the statement on every shard that has not applied it. If it fails with nothing applied, the job
@@ -418,7 +449,13 @@ impl DdlExecutor<'_> {
             job: job.id,
             effect,
         };
-        let catalog = self.propose(job.as_owner(finish)).await?;
+        let before = self.worker.catalog();
+        let catalog = self
+            .propose_with_statement(job, job.as_owner(finish))
+            .await?;
+        if let Some(finished) = before.jobs.get(&job.id) {
+            self.worker.shared.mark_schema_change(finished);
+        }
         self.client.ddl.lease = None;
         self.await_propagation(catalog.epoch).await;
         self.client.ddl.changed.extend(job.objects.iter().cloned());
@@ -474,6 +511,20 @@ impl DdlExecutor<'_> {
             }
         }
         undone
+    }
+
+    /// Like [`Self::step`], for a change to the shards that consumers of the change stream must not see.
+    pub(crate) async fn internal_step(
+        &mut self,
+        step: JobStep,
+        effect: Effect,
+    ) -> Result<(), ExecError> {
+        let mut job = self
+            .start_job(&step.sql, step.objects, &step.shards)
+            .await?;
+        job.streamed.statement = None;
+        self.run_job(&mut job, &step.sql).await?;
+        self.finish_job(&job, effect).await
     }
 
     /// Starts, runs and finishes a job that needs no special handling.

@@ -11,13 +11,12 @@ use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, Command, JobId, JobLease, JobOrigin, JobState, JobTransition, JobType};
-use errors::{Cause, DdlError};
+use errors::DdlError;
 use jobs::JobError;
 use meta_client::{MetaError, Precondition};
 use router::analyze::create_select::is_filling;
 use sql::ddl::Ddl;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tokio::task::JoinHandle;
 
 /// What cancelling a job does with the index tables that abandoning it would leave over.
@@ -59,35 +58,6 @@ pub(crate) fn message(error: &ExecError) -> String {
         ExecError::Server(err) => err.message.clone(),
         ExecError::Gone => "the session was closed".to_string(),
     }
-}
-
-/// Records that a client's statement has failed, and pauses the job that it leaves behind: the client knows
-/// of the failure and decides. The job of a proxy that shuts down is left to another proxy instead, and one
-/// that a failover has interrupted to the job runner.
-pub(crate) fn record_client_failure(worker: &Worker, client: &ClientState, error: &ExecError) {
-    let ddl = &client.ddl;
-    let shared = &worker.shared;
-    let is_shutdown = shared.registry.closing.load(Ordering::Acquire);
-    let Some(lease) = ddl
-        .lease
-        .filter(|_| ddl.background_job.is_none() && !is_shutdown)
-    else {
-        return;
-    };
-    let is_interrupted =
-        |cause: &Cause| matches!(cause, Cause::Ddl(DdlError::JobInterrupted { .. }));
-    let continues = matches!(error, ExecError::Error(e) if is_interrupted(e.cause()));
-    let meta = shared.meta.clone();
-    let error = JobError::Permanent(message(error));
-    let job = lease.id;
-    let transition = JobTransition::Resume;
-    // The client's error must not wait for the metadata service, whose outage may be its cause.
-    tokio::task::spawn_local(async move {
-        let resume = Command::Job { job, transition }.as_job_owner(job, lease.owner);
-        if !continues || meta.propose(resume, None).await.is_err() {
-            jobs::record_failure(&*meta, lease, &error).await;
-        }
-    });
 }
 
 /// Interrupts a session's statement, like KILL QUERY, when an operator cancels its job.
@@ -224,8 +194,23 @@ pub(crate) async fn cancel(session: &mut Session, lease: JobLease) -> Result<(),
             names.join(", "),
         )));
     }
+    check_abandonable(&catalog, job.id).map_err(|why| JobError::Permanent(why.to_string()))?;
     let abandoned = abandon(&executor.worker, &catalog, lease).await;
     abandoned.map_err(|e| transient(e.into()))
+}
+
+/// Fails if abandoning the job could leave changes to rows or their format that consumers never receive.
+pub(crate) fn check_abandonable(catalog: &Catalog, id: JobId) -> Result<(), DdlError> {
+    let Some(job) = catalog.jobs.get(&id).filter(|_| catalog.is_streaming()) else {
+        return Ok(());
+    };
+    let affects_rows = job
+        .streamed()
+        .is_some_and(|streamed| !streamed.held.is_empty());
+    if affects_rows && !job.changed_shards(true).is_empty() {
+        return Err(DdlError::CancelWhileStreaming { job: id.0 });
+    }
+    Ok(())
 }
 
 /// Abandons a job. Fails if it has changed since `catalog`, so that no late progress is overlooked.

@@ -368,7 +368,8 @@ impl DdlExecutor<'_> {
         condition: &str,
     ) -> Result<bool, ExecError> {
         let search =
-            async || match row_presence(conn, table, condition, PresenceScope::UndoLog).await? {
+            async || match row_presence(conn, table, &[], condition, PresenceScope::UndoLog).await?
+            {
                 RowPresence::InDoubt => Ok(None),
                 _ => rows::has_rows(conn, table, condition, rows::RowRead::Snapshot)
                     .await

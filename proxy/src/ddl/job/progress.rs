@@ -5,6 +5,8 @@
 
 use super::ownership::CancelWatch;
 use crate::ddl::lock::ddl_lock::DdlLock;
+use catalog::job::StreamedDdl;
+use catalog::stream::StreamCommand;
 use catalog::{Command, JobId, ShardId, ShardProgress, TableName};
 use errors::AvailabilityError;
 use errors::number::{
@@ -57,6 +59,8 @@ pub(crate) struct ActiveJob {
     pub ddl_lock: DdlLock,
     /// Interrupts the statement if an operator cancels the job.
     pub cancel_watch: Option<CancelWatch>,
+    /// What a first attempt records for the change stream.
+    pub streamed: StreamedDdl,
 }
 
 impl ActiveJob {
@@ -85,6 +89,7 @@ impl ActiveJob {
             objects,
             ddl_lock,
             cancel_watch: None,
+            streamed: StreamedDdl::default(),
         };
         job.resumed = job.may_have_begun();
         job
@@ -93,6 +98,19 @@ impl ActiveJob {
     /// Fences a command: it is rejected if another proxy has taken the job over.
     pub(crate) fn as_owner(&self, command: Command) -> Command {
         command.as_job_owner(self.id, self.owner)
+    }
+
+    /// Sets the text that the change stream gets, where it is not the one that identifies the job.
+    pub(crate) fn stream_as(&mut self, sql: &str) {
+        if let Some(statement) = &mut self.streamed.statement {
+            statement.text = sql.to_string();
+        }
+    }
+
+    /// Returns the command that stores [`Self::streamed`] in the catalog.
+    pub(crate) fn record_streamed(&self) -> Command {
+        let record = StreamCommand::RecordDdl(self.id, self.streamed.clone().into());
+        self.as_owner(Command::Stream(record))
     }
 
     /// Returns all shards in execution order, or none if the job was resumed.

@@ -68,6 +68,7 @@ impl DdlExecutor<'_> {
         job: &ActiveJob,
         indexes: &[usize],
     ) -> Result<(), ExecError> {
+        self.queue_streamed(job);
         for &i in indexes {
             self.queue_progress(job, i, job.sent(i, "no response yet"));
         }

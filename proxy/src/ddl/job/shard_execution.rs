@@ -11,6 +11,7 @@ use errors::AvailabilityError;
 use errors::number::{ER_BAD_DB_ERROR, ER_LOCK_WAIT_TIMEOUT};
 use shard::{ConnClass, Login, ServerConn, ShardError};
 use sql::ObjectName;
+use stats::evidence::METADATA_LOCK;
 use std::rc::Rc;
 use std::time::Duration;
 use supervisor::Backoff;
@@ -108,6 +109,7 @@ impl DdlExecutor<'_> {
         let until = deadline.min(Instant::now() + pause);
         let info = &self.client.info;
         let mut retries = Backoff::fixed(KILL_POLL).until(until);
+        let _shown = info.show_wait(METADATA_LOCK, None);
         while info.kill_state() == Kill::No && retries.wait().await {}
         info.kill_state() == Kill::No
     }

@@ -233,6 +233,7 @@ impl DdlExecutor<'_> {
         if self.is_under_locks() {
             return Err(lock_timeout(object.clone()));
         }
+        let _shown = self.client.info.show_wait("schema change", None);
         let waited = async {
             let mut conn = self.connect_own(*shard).await?;
             while Instant::now() < deadline {

@@ -16,9 +16,11 @@ use errors::number::{
 use futures_util::future::{join_all, try_join_all};
 use router::plan::ddl::steps::JobStep;
 use shard::{ServerConn, ShardError};
+use stats::evidence::METADATA_LOCK;
 use std::pin::pin;
 use std::time::Duration;
 use supervisor::Backoff;
+use tokio::time::Instant;
 
 /// Error codes of a lock wait that timed out or was interrupted. After any other error the DDL proceeds
 /// without the lock: the user may lack the privilege, or the table is missing or corrupt on that shard.
@@ -36,6 +38,9 @@ const FIRST_WAIT: Duration = Duration::from_millis(100);
 const WAIT_MAX: Duration = Duration::from_secs(1);
 /// The pause between locking attempts.
 const PAUSE: Duration = Duration::from_millis(100);
+
+/// What NOWAIT waits for. Background work also locks tables briefly, and a slow shard looks like a lock wait.
+pub(crate) const LOCK_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// How often to poll whether the DDL statement is queued for the metadata lock.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -128,6 +133,28 @@ impl DdlExecutor<'_> {
         }
     }
 
+    /// Prepares a statement with NOWAIT, which cannot queue behind the proxy's own locks. Abandons the job if
+    /// a table is in use on any shard.
+    pub(crate) async fn check_unused_for_job(
+        &mut self,
+        job: &ActiveJob,
+        tables: &[TableName],
+        shards: &[ShardId],
+    ) -> Result<(), ExecError> {
+        if self.is_under_locks() {
+            return Ok(());
+        }
+        let groups = [tables.to_vec()];
+        let locked =
+            self.lock_with_retries(&groups, shards, DdlConnection::LockHolder, LOCK_WAIT_MIN);
+        if let Err(why) = locked.await {
+            return Err(self.abandon_after_lock_error(job, why).await);
+        }
+        self.table_locks.clear();
+        self.lock_retries_until = Some(Instant::now() + LOCK_WAIT_MIN);
+        Ok(())
+    }
+
     /// Returns true if no transaction uses the tables on these shards after at most `wait`. The locks that
     /// show it are released at once.
     pub(crate) async fn are_unused(
@@ -153,6 +180,7 @@ impl DdlExecutor<'_> {
         let mut retries = Backoff::fixed(PAUSE).within(timeout);
         // The lock wait grows, so that longer transactions can finish.
         let mut waits = Backoff::doubling(FIRST_WAIT, WAIT_MAX);
+        let _shown = self.client.info.show_wait(METADATA_LOCK, None);
         while let Some(shard) = self
             .try_lock_all(groups, shards, runs_on, waits.next_pause())
             .await?

@@ -80,7 +80,8 @@ impl DdlExecutor<'_> {
             ..view.clone()
         };
         let step = steps::drop_view(&view.name, shards);
-        self.step(step, Effect::put_table(&gathered)).await?;
+        self.internal_step(step, Effect::put_table(&gathered))
+            .await?;
         let text = format!(
             "View {} is now computed by a gather and read-only, because one of its tables was replaced or \
              got another sharding key. Run CREATE OR REPLACE VIEW to let the shards evaluate it again",

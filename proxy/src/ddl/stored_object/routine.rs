@@ -1,6 +1,7 @@
 //! CREATE, ALTER and DROP of procedures, functions, triggers and events.
 
 use super::{routed_routine, trigger};
+use crate::ddl::job::failure::record_client_failure;
 use crate::ddl::job::progress::{ActiveJob, is_transient};
 use crate::ddl::{DdlExecutor, send_ok};
 use crate::exec::Run;
@@ -11,14 +12,13 @@ use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, ExecResult, Session};
 use catalog::job::Effect;
-use catalog::{Placement, ShardId, ShardProgress, Table, TableName};
+use catalog::{ShardId, ShardProgress, TableName};
 use errors::number::{ER_SP_ALREADY_EXISTS, ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST};
 use errors::{ClientError, DdlError};
 use router::analyze::program::Program;
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
-use router::plan::ddl::check::check_routine;
+use router::plan::ddl::check::{check_routine, is_confined_to};
 use sql::ObjectName;
-use std::sync::Arc;
 use wire::reply::ErrPacket;
 
 /// Runs DDL for a stored program. Unless it is a routed routine or the trigger of a sharded table, it lives
@@ -40,12 +40,7 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
         return Err(ClientError::no_such_table(&t.database, &t.table).into());
     }
     let common = names.common_placement();
-    let is_reference = |t: &&Arc<Table>| t.placement == Placement::Reference;
-    let mut reference_tables = names.tables.iter().filter(is_reference);
-    // The routine would change only its own shard's copy of the reference table.
-    let changes_copy = reference_tables.any(|t| program.may_modify(&t.name.table));
-    let is_local = common == CommonPlacement::NoTables
-        || common == CommonPlacement::OneShard(default_shard) && !changes_copy;
+    let is_local = is_confined_to(program, &names, default_shard);
     let routed = routed_routine::catalog_id(&session.worker, &session.client, name, is_local, run);
     if !is_local && routed.is_none() {
         let routine = name.to_string();
@@ -57,11 +52,17 @@ pub(crate) async fn run(session: &mut Session, name: &ObjectName, run: Run<'_>) 
     let stable = run.catalog.check_no_shard_leaving();
     stable.map_err(meta_client::MetaError::from)?;
     control::commit_all(session).await?;
-    if let Some(id) = routed {
-        return Box::pin(routed_routine::run(session, name, &id, default_shard, run)).await;
-    }
+    let job =
+        Box::pin(DdlExecutor::of(session).start_routine_job(name, default_shard, run)).await?;
     let uses_tables = common != CommonPlacement::NoTables;
-    define(session, name, default_shard, uses_tables, run).await
+    let done = match routed {
+        Some(id) => Box::pin(routed_routine::run(session, name, &id, default_shard, run)).await,
+        None => define(session, name, default_shard, uses_tables, run).await,
+    };
+    if let Some(job) = job {
+        Box::pin(DdlExecutor::of(session).end_routine_job(job, &done)).await?;
+    }
+    done
 }
 
 async fn define(
@@ -129,8 +130,8 @@ impl DdlExecutor<'_> {
         if known.is_empty() {
             return self.check_free(tables, run).await.map(|()| None);
         }
-        let statement = String::from_utf8_lossy(run.text);
-        let job = self.start_job(&statement, known, &[default_shard]).await?;
+        let job = self.start_definition_job(known, default_shard, run).await?;
+        self.prepare_trigger_drop(&job, run).await?;
         self.record_sent(&job, &[0]).await?;
         Ok(Some(job))
     }
@@ -145,7 +146,9 @@ impl DdlExecutor<'_> {
     ) {
         let Some(mut job) = job else { return };
         let ended = async {
-            let keeps_job = job.resumed || self.client.ddl.background_job.is_some();
+            let keeps_job = job.resumed
+                || self.client.ddl.background_job.is_some()
+                || result.is_err_and(|err| err.is_none()) && self.worker.catalog().is_streaming();
             match result {
                 Ok(()) => {}
                 // An earlier attempt has created or dropped the trigger.
@@ -167,7 +170,10 @@ impl DdlExecutor<'_> {
             }
             self.finish_job(&job, Effect::Nothing).await
         };
-        if ended.await.is_err() {
+        if let Err(error) = ended.await {
+            if self.worker.catalog().is_streaming() {
+                record_client_failure(&self.worker, self.client, &error);
+            }
             tracing::warn!(job = job.id.0, "cannot finish the DDL job of a trigger");
         }
     }

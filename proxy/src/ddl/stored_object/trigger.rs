@@ -1,5 +1,6 @@
 //! Triggers on sharded and reference tables. One job creates or drops the trigger on every shard.
 
+use crate::ddl::job::progress::ActiveJob;
 use crate::ddl::job::shard_execution::CancelOn;
 use crate::ddl::{DdlExecutor, DefinerMode, send_ok};
 use crate::exec::Run;
@@ -15,6 +16,7 @@ use router::plan::ddl::check::check_routine;
 use router::plan::ddl::text::SchemaObject;
 use router::plan::engine_limits::TableFeature;
 use schema::{global_index, side_effects};
+use shard::ShardError;
 use sql::ddl::TriggerHead;
 use sql::ident::quote_qualified;
 use sql::{NonAscii, ObjectName};
@@ -76,6 +78,14 @@ pub(crate) async fn run(
         }
     };
     Some(done)
+}
+
+/// The table from which a trigger is dropped.
+#[derive(Clone, Copy)]
+enum TriggerHost<'a> {
+    Table(&'a TableName),
+    /// The table of this trigger, which is not in the catalog.
+    TableOf(&'a TableName),
 }
 
 /// The requested operation.
@@ -156,6 +166,7 @@ async fn on_each_shard(
     let mut job = executor
         .start_job(&statement.text, objects, &shards)
         .await?;
+    executor.prepare_trigger_drop(&job, run).await?;
     let undo = statement.undo.as_deref();
     executor
         .run_job_or_undo(&mut job, &statement.text, undo)
@@ -166,6 +177,58 @@ async fn on_each_shard(
 }
 
 impl DdlExecutor<'_> {
+    /// Reloads the triggers of the job's table if the statement is DROP TRIGGER. A failure abandons the job,
+    /// unless it has begun.
+    pub(super) async fn prepare_trigger_drop(
+        &mut self,
+        job: &ActiveJob,
+        run: Run<'_>,
+    ) -> Result<(), ExecError> {
+        let is_drop = run.cursor(self.client).eat_all(&["DROP", "TRIGGER"]);
+        let Some(table) = job.objects.first().filter(|_| is_drop) else {
+            return Ok(());
+        };
+        let shards = Vec::from_iter(job.shards.iter().map(|(shard, _)| *shard));
+        let reloaded = self
+            .reload_triggers(&shards, TriggerHost::Table(table))
+            .await;
+        if reloaded.is_err() {
+            self.abandon_unless_begun(job).await?;
+        }
+        reloaded
+    }
+
+    /// Runs [`shard::ServerConn::reload_triggers`] on each shard.
+    async fn reload_triggers(
+        &self,
+        shards: &[ShardId],
+        host: TriggerHost<'_>,
+    ) -> Result<(), ExecError> {
+        // Another connection would wait for the session's own table locks.
+        if !self.worker.flavor.get().mariadb || self.is_under_locks() {
+            return Ok(());
+        }
+        let reloads = shards
+            .iter()
+            .map(|shard| self.reload_triggers_on(*shard, host));
+        for reloaded in self.cancellable(join_all(reloads)).await? {
+            reloaded?;
+        }
+        Ok(())
+    }
+
+    async fn reload_triggers_on(
+        &self,
+        shard: ShardId,
+        host: TriggerHost<'_>,
+    ) -> Result<(), ShardError> {
+        let mut conn = self.connect_for_definitions(shard).await?;
+        match host {
+            TriggerHost::Table(table) => conn.reload_triggers(table).await,
+            TriggerHost::TableOf(trigger) => conn.reload_triggers_beside(trigger).await,
+        }
+    }
+
     /// Drops a trigger that is not in the catalog from all shards but the default one. A cancelled, partially
     /// applied CREATE TRIGGER leaves such triggers behind.
     pub(crate) async fn drop_unknown_trigger(
@@ -180,6 +243,8 @@ impl DdlExecutor<'_> {
         let name = self.full_name(name)?;
         let drop = SchemaObject::Trigger.drop_if_exists(&name.quoted());
         let mut shards = run.catalog.shards_with(Capability::StoredObjects);
+        self.reload_triggers(&shards, TriggerHost::TableOf(&name))
+            .await?;
         shards.retain(|s| *s != default_shard);
         let managers = Vec::from_iter(shards.iter().filter_map(|s| self.management_login(*s)));
         let drops = managers

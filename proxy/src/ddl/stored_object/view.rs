@@ -6,28 +6,18 @@ use crate::ddl::{DdlExecutor, DefinerMode};
 use crate::exec::Run;
 use crate::session::ExecError;
 use catalog::job::Effect;
-use catalog::{
-    Capability, Placement, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
-};
+use catalog::{Catalog, ShardProgress, Table, TableId, TableName};
 use errors::{DdlError, ErrorClass, NameError};
 use futures_util::future::join_all;
 use meta_client::MetaError;
+use router::PlanContext;
 use router::analyze::program::Program;
-use router::analyze::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
-use router::analyze::views;
+use router::analyze::table_references::referenced_tables;
 use router::plan::ddl::steps;
 use router::plan::ddl::text::SchemaObject;
-use router::plan::ddl::view::ViewRows;
-use router::{PlanContext, StatementFlags};
+use router::plan::ddl::view::ViewLocation;
 use sql::ObjectName;
 use std::sync::Arc;
-
-/// The shards on which a new view is created.
-struct ViewLocation {
-    shards: Vec<ShardId>,
-    /// How the view's rows are distributed; `None` if one shard has all its tables.
-    rows: Option<ViewRows>,
-}
 
 /// Returns true if the server did respond, but could not show the view: it can create views that it cannot
 /// read.
@@ -52,8 +42,9 @@ impl DdlExecutor<'_> {
         if old.as_ref().is_some_and(|t| !replace || !t.is_view()) {
             return Err(crate::ddl::table_exists_error(&name).into());
         }
-        let ViewLocation { shards, rows } = self.locate_view(&name, query, run)?;
-        if let Some(rows) = &rows {
+        let location = self.locate_view(&name, query, run)?;
+        let shards = location.shards.clone();
+        if let Some(rows) = &location.rows {
             Box::pin(self.adopt_dependents_of_view(&name, rows)).await?;
         }
         let first = shards
@@ -76,6 +67,7 @@ impl DdlExecutor<'_> {
             self.definer_mode = DefinerMode::Evaluated;
         }
         let mut job = self.start_job(&sql, vec![name.clone()], &shards).await?;
+        job.stream_as(&text);
         let drop = SchemaObject::View.drop_if_exists(&name.quoted());
         let undo = old.is_none().then_some(drop.as_str());
         self.run_job_or_undo(&mut job, &text, undo).await?;
@@ -85,10 +77,10 @@ impl DdlExecutor<'_> {
             Err(e) if !is_rejection(&e) => return Err(e),
             Err(e) => return Err(self.undo_view(&mut job, name, old, &drop, e).await),
         };
-        if rows.is_some() && definition.view.is_none() {
+        if location.rows.is_some() && definition.view.is_none() {
             // Without the view's query, the proxy cannot plan statements on it.
             self.abandon_job(&job).await?;
-            self.step(steps::drop_view(&name, shards), Effect::Nothing)
+            self.internal_step(steps::drop_view(&name, shards), Effect::Nothing)
                 .await?;
             let table = name.to_string();
             return Err(DdlError::UnsupportedView { table }.into());
@@ -96,7 +88,11 @@ impl DdlExecutor<'_> {
         let table = Table {
             id: TableId(0),
             name: name.clone(),
-            placement: self.placement_of_view(first, rows, &definition),
+            placement: location.placement(
+                self.view_context(&self.worker.catalog()),
+                first,
+                &definition,
+            ),
             definition: definition.into(),
             auto_increment: None,
             options: Default::default(),
@@ -114,7 +110,7 @@ impl DdlExecutor<'_> {
             Ok(())
         } else {
             let step = steps::drop_view(&name, before);
-            self.step(step, Effect::Nothing).await
+            self.internal_step(step, Effect::Nothing).await
         }
     }
 
@@ -133,6 +129,8 @@ impl DdlExecutor<'_> {
                 return self.abandon_job(job).await;
             }
             // The replaced view is gone too, so the job's effect is a drop.
+            job.stream_as(drop);
+            self.queue_streamed(job);
             for i in 0..job.shards.len() {
                 self.record_progress(job, i, ShardProgress::Done).await?;
             }
@@ -151,91 +149,27 @@ impl DdlExecutor<'_> {
         let database = self.client.database.name();
         let tokens = run.lexed.tokens.get(query..).unwrap_or_default();
         let names = referenced_tables(&catalog, database, run.text, tokens);
-        if names.information_schema {
-            return Err(DdlError::InformationSchemaInDdl { what: "a view" }.into());
-        }
-        let flags = StatementFlags::of(run.text, tokens);
-        let of_connection = flags.named_locks || flags.last_insert_id;
-        if of_connection || flags.session_values {
-            return Err(DdlError::SessionFunctionInView.into());
-        }
-        Program::new(run.text, tokens).check_locks(&catalog, database)?;
         // A resharding job has placed only the views that existed when it started.
         let tables: Vec<_> = names.tables.iter().map(|t| t.name.clone()).collect();
         let checked = catalog.check_not_resharding(&tables);
         checked.map_err(MetaError::Rejected)?;
-        let default_shard = catalog.default_shard(Some(&name.database));
-        let default_shard = default_shard.ok_or_else(router::plan::no_shards)?;
-        let one = |shard| ViewLocation {
-            shards: vec![shard],
-            rows: None,
-        };
-        // PostgreSQL has no views of the cluster, so the dialect shard computes this one by a gather.
-        let is_adapted = |t: &Arc<Table>| {
-            t.placement != Placement::Reference
-                && !catalog.placement_has(&t.placement, Capability::StoredObjects)
-        };
-        match names.common_placement() {
-            _ if names.tables.iter().any(is_adapted) => {
-                let shard = shard_of_unsharded_tables(&catalog, &names)?
-                    .or(catalog.dialect_shard().map(|s| s.id));
-                return Ok(ViewLocation {
-                    shards: Vec::from_iter(shard),
-                    rows: Some(ViewRows::Gathered),
-                });
-            }
-            CommonPlacement::OneShard(shard) => return Ok(one(shard)),
-            CommonPlacement::NoTables => return Ok(one(default_shard)),
-            CommonPlacement::Reference | CommonPlacement::Sharded(_) => {}
-            CommonPlacement::DifferentShards(t, _) => {
-                let table = t.to_string();
-                return Err(DdlError::UnsupportedView { table }.into());
-            }
-        }
-        let ctx = PlanContext {
-            in_virtual_database: false,
-            catalog: &catalog,
-            database,
-            mode: self.client.settings.mode,
-            flavor: self.worker.flavor.get(),
-        };
-        let rows = ViewRows::of(ctx, super::definer::query_of_view(query, run))?;
-        let shards = match rows {
-            ViewRows::Sharded(_) | ViewRows::Reference => {
-                catalog.shards_with(Capability::StoredObjects)
-            }
-            // The view can only be created on a server that has all its tables.
-            ViewRows::Gathered => {
-                vec![shard_of_unsharded_tables(&catalog, &names)?.unwrap_or(default_shard)]
-            }
-        };
-        Ok(ViewLocation {
-            shards,
-            rows: Some(rows),
-        })
+        let program = Program::new(run.text, tokens);
+        let query = super::definer::query_of_view(query, run);
+        Ok(ViewLocation::of(
+            self.view_context(&catalog),
+            name,
+            program,
+            query,
+        )?)
     }
 
-    fn placement_of_view(
-        &self,
-        shard: ShardId,
-        rows: Option<ViewRows>,
-        definition: &TableDefinition,
-    ) -> Placement {
-        let catalog = self.worker.catalog();
-        let ctx = PlanContext {
+    fn view_context<'c>(&'c self, catalog: &'c Catalog) -> PlanContext<'c> {
+        PlanContext {
             in_virtual_database: false,
-            catalog: &catalog,
-            database: None,
+            catalog,
+            database: self.client.database.name(),
             mode: self.client.settings.mode,
             flavor: self.worker.flavor.get(),
-        };
-        match rows {
-            Some(ViewRows::Reference) => Placement::Reference,
-            Some(ViewRows::Sharded(like)) => match views::sharding(ctx, definition, &like) {
-                Some(sharding) => Placement::Sharded(Box::new(sharding)),
-                None => Placement::View(shard),
-            },
-            Some(ViewRows::Gathered) | None => Placement::View(shard),
         }
     }
 
@@ -262,26 +196,4 @@ impl DdlExecutor<'_> {
             }
         })
     }
-}
-
-/// Returns the shard of the unsharded tables in `names`, if any; fails if they are on different shards.
-fn shard_of_unsharded_tables(
-    catalog: &catalog::Catalog,
-    names: &ReferencedTables,
-) -> Result<Option<ShardId>, ExecError> {
-    let mut found: Option<(ShardId, &TableName)> = None;
-    for t in &names.tables {
-        let (Placement::Single(shard) | Placement::View(shard)) = t.placement else {
-            continue;
-        };
-        let shard = catalog.describing_shard(shard);
-        match found {
-            Some((other, name)) if other != shard => {
-                let table = name.to_string();
-                return Err(DdlError::UnsupportedView { table }.into());
-            }
-            _ => found = Some((shard, &t.name)),
-        }
-    }
-    Ok(found.map(|h| h.0))
 }

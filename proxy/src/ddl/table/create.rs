@@ -68,6 +68,10 @@ impl DdlExecutor<'_> {
                 return Err(DdlError::ReplaceSharded { table }.into());
             }
         }
+        if create_table.query.is_some() && catalog.is_streaming() {
+            let table = name.to_string();
+            return Err(DdlError::SelectWhileStreaming { table }.into());
+        }
         let (sql, (shards, target)) = self.sql_and_placement(create_table, &name, run).await?;
         self.run_create_job(create_table, name, &sql, shards, target, run)
             .await
@@ -121,14 +125,18 @@ impl DdlExecutor<'_> {
         let mut job = self
             .start_job(&statement, vec![name.clone()], &shards)
             .await?;
+        job.stream_as(sql);
         self.check_dependents(&job, &name, target.spread(&catalog), &shards)
             .await?;
         let mut is_new = !job.resumed;
         if is_new && create_table.if_not_exists {
             let found = self.shards_with_table(&name, &shards).await;
             is_new = found.as_ref().is_ok_and(Vec::is_empty);
-            if !is_new && (found.is_err() || target.spread(&catalog).is_some()) {
-                // The existing table's rows do not follow the rule. On the default shard it is usable as is.
+            if !is_new
+                && (found.is_err() || target.spread(&catalog).is_some() || catalog.is_streaming())
+            {
+                // The existing table's rows follow no rule and are in no stream. On the default shard it is
+                // usable as is.
                 self.abandon_job(&job).await?;
                 let default_shard = catalog.default_shard(Some(&name.database));
                 if !found?.into_iter().any(|shard| Some(shard) == default_shard) {
@@ -289,8 +297,35 @@ impl DdlExecutor<'_> {
         )))
     }
 
-    /// Returns the rule that CREATE SHARDING RULE has declared for a name.
+    /// Returns the rule that CREATE SHARDING RULE has declared for a name. Migrations create tables in any
+    /// order, so if the table of its WITH is only declared, the rule gets the shards that this one will have.
     pub(super) fn pending_rule(&self, name: &TableName) -> Result<Option<Rule>, ExecError> {
+        let catalog = self.worker.catalog();
+        let Some(mut rule) = self.parse_pending_rule(name)? else {
+            return Ok(None);
+        };
+        let mut model = name.clone();
+        // The limit ends a cycle of declarations.
+        for _ in 0..catalog.rules.len() {
+            let Some(with) = &mut rule.with else {
+                break;
+            };
+            let database = with.database.get_or_insert(model.database).clone();
+            model = TableName::new(database, &with.name);
+            let declared = self.parse_pending_rule(&model)?;
+            let Some(declared) = declared.filter(|_| !catalog.tables.contains_key(&model)) else {
+                break;
+            };
+            match (&mut rule.by, declared.by) {
+                (ShardBy::Hash { shards: own, .. }, ShardBy::Hash { shards, .. }) => *own = shards,
+                _ => break,
+            }
+            rule.with = declared.with;
+        }
+        Ok(Some(rule))
+    }
+
+    fn parse_pending_rule(&self, name: &TableName) -> Result<Option<Rule>, ExecError> {
         let catalog = self.worker.catalog();
         let Some(pending) = catalog.rules.get(name) else {
             return Ok(None);

@@ -21,9 +21,11 @@ impl DdlExecutor<'_> {
         };
         let (like, source) = self.table(like)?;
         let source_shards = self.shards_of(&source);
+        // A concurrent change of the source could reach the change stream in another order.
+        let is_streamed = self.worker.catalog().is_streaming() && !table.or_replace;
         let Some(from) = source_shards
             .first()
-            .filter(|_| shards.iter().any(|s| !source_shards.contains(s)))
+            .filter(|_| is_streamed || shards.iter().any(|s| !source_shards.contains(s)))
         else {
             return Ok(None);
         };

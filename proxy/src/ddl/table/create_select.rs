@@ -77,8 +77,10 @@ pub(crate) async fn run(
     }
     let (parts, at) = split_statement(session, create_table, run)?;
     let name = &parts.name;
+    // The change stream needs the table before its rows.
     if run.catalog.tables.contains_key(name)
-        || is_single_shard(&session.client, create_table, name, at, run)
+        || !run.catalog.is_streaming()
+            && is_single_shard(&session.client, create_table, name, at, run)
     {
         return None;
     }

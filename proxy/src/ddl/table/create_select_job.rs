@@ -60,6 +60,7 @@ impl DdlExecutor<'_> {
                 .start_job(&statement, vec![name.clone()], &shards)
                 .await?;
         }
+        job.stream_as(&sql);
         self.check_dependents(&job, &name, target.spread(&self.worker.catalog()), &shards)
             .await?;
         let create = async {
@@ -79,6 +80,7 @@ impl DdlExecutor<'_> {
             let index_tables = self
                 .create_index_tables(&job, &mut table, IndexState::Public)
                 .await?;
+            self.stream_pending_table(&mut job, &table).await?;
             Ok::<_, ExecError>((table, index_tables))
         };
         match create.await {
@@ -111,6 +113,7 @@ impl DdlExecutor<'_> {
             }
         }
         self.discard_index_tables(job).await;
+        self.withdraw_pending_table(job).await?;
         self.abandon_job(job).await
     }
 

@@ -258,13 +258,16 @@ impl DdlExecutor<'_> {
                 }
             }
         }
-        // With NOWAIT, the proxy must not wait for locks either.
-        let statement = run.cursor(self.client);
-        if !sql::ddl::has_nowait(statement) && !tables.is_empty() {
-            self.lock_for_job(&job, &tables, &step.shards, DdlConnection::Separate)
-                .await?;
+        if !tables.is_empty() {
+            if sql::ddl::has_nowait(run.cursor(self.client)) {
+                Box::pin(self.check_unused_for_job(&job, &tables, &step.shards)).await?;
+            } else {
+                self.lock_for_job(&job, &tables, &step.shards, DdlConnection::Separate)
+                    .await?;
+            }
         }
         let done = self.run_job(&mut job, &step.sql).await;
+        self.lock_retries_until = None;
         self.table_locks.clear();
         done?;
         self.finish_job(&job, Effect::Rename(renames)).await?;

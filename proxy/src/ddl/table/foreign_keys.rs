@@ -188,6 +188,7 @@ impl DdlExecutor<'_> {
         let run = Run { text, lexed, ..run };
         let done = Box::pin(self.alter_with_foreign_keys(&table, &actions, run)).await;
         self.client.ddl.origin = origin;
+        self.client.ddl.keeps_rows = false;
         self.ok = ok;
         done
     }

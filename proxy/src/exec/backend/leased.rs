@@ -5,6 +5,7 @@ use super::bound_statement::statement_key;
 use super::clock::common_time;
 use super::cursor::{close_cursor, note_cursor};
 use super::insert_id;
+use super::logged_change;
 use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
 use super::request::{Request, prepare_each};
 use crate::exec::Run;
@@ -588,6 +589,12 @@ pub(crate) async fn apply_response(
         return Ok(outcome);
     }
     session.branches.note_status(shard, end.status);
+    if let Some(ok) = &end.ok
+        && flags.changes_rows
+        && session.worker.is_streaming()
+    {
+        logged_change::note(session, shard, ok)?;
+    }
     let branch = session.branches.held(shard)?;
     branch.pins.user_variables |= flags.writes_user_variables;
     branch.pins.named_locks |= flags.named_locks;

@@ -19,6 +19,7 @@ use shard::pipeline::{SlotEnd, SlotEvent};
 use shard::prepared::ONCE;
 use shard::{ConnClass, Pipeline};
 use smallvec::smallvec;
+use stats::activity::SessionWait;
 use std::future::poll_fn;
 use std::rc::Rc;
 use wire::command::execute::Execution;
@@ -126,6 +127,13 @@ pub(crate) async fn run(
     shard: ShardId,
     run: Run<'_>,
 ) -> Result<Option<Outcome>, ExecError> {
+    session.client.info.position.add_shard(shard);
+    // A pipelined read takes no row locks, and gets a thread of its own if it stalls.
+    session
+        .client
+        .info
+        .position
+        .set_wait(SessionWait::Executing);
     let Some(bound) = run.bound else {
         let done = submit(session, pipe, run.plan, |out| query::put(out, &[run.text])).await?;
         return Ok(done.map(|end| {

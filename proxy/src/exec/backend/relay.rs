@@ -14,6 +14,7 @@ use crate::registry::{Kill, SessionInfo};
 use crate::session::client_io::{ClientIo, OUT_BYTES_MAX};
 use errors::AvailabilityError;
 use shard::{ServerConn, ShardError, ShardPool};
+use stats::activity::SessionWait;
 use std::future::poll_fn;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -119,7 +120,9 @@ impl Relay<'_> {
                 RelayStep::Done => break,
                 RelayStep::Flush => {
                     let since = Instant::now();
+                    self.info.position.set_wait(SessionWait::Client);
                     self.flush_to_client(pool).await?;
+                    self.info.position.set_wait(SessionWait::Proxy);
                     self.io.blocked += since.elapsed();
                 }
                 RelayStep::File => Box::pin(self.send_file(pool)).await?,

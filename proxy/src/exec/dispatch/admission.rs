@@ -27,12 +27,17 @@ pub(crate) trait Executor: Copy + AsyncFnOnce(&mut Session, Run<'_>) -> ExecResu
 
 impl<F: Copy + AsyncFnOnce(&mut Session, Run<'_>) -> ExecResult> Executor for F {}
 
-/// Admits a statement, waiting for a cutover of its tables if necessary, and then executes it.
+/// Admits a statement, waiting for the commit lock or a cutover if necessary, and then executes it.
 pub(crate) async fn run_admitted(
     session: &mut Session,
     run: Run<'_>,
     execute: impl Executor,
 ) -> ExecResult {
+    let is_outdated = session.meets_read_lock(run.plan, run.catalog)
+        && Box::pin(session.admit_write(run.plan, run.catalog)).await?;
+    let replan = || PlannedText::again(&session.worker, &session.client, run.text, run.lexed);
+    let current = is_outdated.then(|| Box::new(replan()));
+    let run = current.as_ref().map_or(run, |text| text.in_place_of(run));
     session.client.statement.time.take();
     session.branches.note_epoch(run.catalog.epoch);
     session.client.set_plan(run.plan);
@@ -56,6 +61,10 @@ async fn run_and_record(session: &mut Session, run: Run<'_>, execute: impl Execu
         done = Box::pin(repeat_after_ddl(session, run, execute, done)).await;
     }
     session.record_result(run);
+    session.client.statement.note_comment(run.text, run.lexed);
+    if let Ok(outcome) = &done {
+        session.sample_plan(run, outcome);
+    }
     done
 }
 
@@ -155,6 +164,9 @@ async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Execut
     };
     let _using =
         (!waits_for_others).then(|| run.track_catalog_use(&session.worker, &session.client));
+    if inexact_account::needs_refresh(&session.client, run.catalog) {
+        Box::pin(inexact_account::refresh(session)).await;
+    }
     if let Err(refused) = session.client.authorize(run.catalog, &run.plan.privileges) {
         Box::pin(temporary_tables::authorize_temporary(session, run, refused)).await?;
     }

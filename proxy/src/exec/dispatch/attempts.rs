@@ -1,11 +1,11 @@
 //! The attempts to run one statement across shards: what they hold, and what each rules out for the next.
 
+use super::internal_role;
 use super::operators::run_operator;
 use super::plan_choice::{choose, context};
 use super::replica_read;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, NoResult, RunQuery, Tree, exceeds_gather_limit};
-use crate::exec::session_state::internal_role;
 use crate::exec::transaction::{key_updates, snapshot};
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
@@ -74,7 +74,7 @@ impl Attempts {
             return Some(Err(error));
         }
         let attempt = async {
-            if internal_role::has_internal_steps(&operator, run)
+            if internal_role::has_internal_steps(&session.client, &operator, run)
                 && let Some(role) = Box::pin(internal_role::needed(session, run)).await?
             {
                 let statement =
@@ -118,6 +118,7 @@ impl Attempts {
         };
         self.strategy = operator.properties().strategy;
         if self.strategy == Some(Strategy::Lookup) {
+            session.client.statement.kind = Some(operator.properties().name);
             // Only one shard runs the statement.
             return run_operator(session, &operator, run, tree).await;
         }
@@ -144,6 +145,7 @@ impl Attempts {
         let mut merged = session.client.statement.merged;
         let attempt = timed(&mut merged, run_operator(session, &operator, run, tree)).await;
         session.client.statement.merged = merged;
+        session.client.statement.kind = Some(operator.properties().name);
         attempt
     }
 

@@ -12,8 +12,9 @@ use crate::resharded_tables::{Buffering, ReshardState, ReshardedTable};
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
+use catalog::JobId;
 use catalog::reshard::claims_on;
-use errors::{MetadataError, TransactionError};
+use errors::{DdlError, MetadataError, TransactionError};
 use router::IdentifierSet;
 use sql::{Lexed, Statement};
 use std::rc::Rc;
@@ -123,6 +124,7 @@ pub(crate) async fn wait_for_cutover<'t>(
     let worker = session.worker.clone();
     let limit = worker.shared.config.cutover_wait_ms.millis();
     let mut updates = worker.shared.meta.watch();
+    let _shown = session.client.info.show_wait("cutover or ALTER", None);
     let opened = async {
         let mut deadline = Instant::now() + limit;
         let mut restores = 0;
@@ -148,6 +150,12 @@ pub(crate) async fn wait_for_cutover<'t>(
                 return Ok(planned);
             }
             if Instant::now() >= deadline {
+                for held in moved.iter().flat_map(|state| &state.tables) {
+                    if let Buffering::Hold(JobId(job)) = held.buffering {
+                        let table = held.name.to_string();
+                        return Err(DdlError::WritesHeld { table, job }.into());
+                    }
+                }
                 let table = moving.table();
                 let waited_ms = limit.as_millis() as u64;
                 return Err(MetadataError::CutoverTimeout { table, waited_ms }.into());

@@ -1,5 +1,6 @@
 //! INSERT into sharded and reference tables: generates ids and routes the rows to their shards.
 
+use super::internal_role;
 use super::query_plan::run_query_plan;
 use crate::exec::backend::bound_statement::statement_key;
 use crate::exec::backend::collation_weights;
@@ -9,7 +10,6 @@ use crate::exec::dml::auto_increment::allocate_ids;
 use crate::exec::dml::insert_returning::Returning;
 use crate::exec::dml::last_insert_id;
 use crate::exec::dml::{global_keys, insert_returning};
-use crate::exec::session_state::internal_role;
 use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult, now_text};
 use crate::exec::{Run, any_shard};
@@ -43,7 +43,13 @@ pub(crate) async fn run(session: &mut Session, insert: &InsertPlan, run: Run<'_>
         InsertKeys::Known(global, values) => Some((global, values)),
         InsertKeys::Staged(staged) => return run_query_plan(session, staged, run).await,
     };
-    if (known_keys.is_some() || insert.insert.ignore)
+    // The user may have no privilege on the column of a generated id.
+    let adds_column = ids.rows.iter().any(is_generated)
+        && session
+            .client
+            .column_table(run.catalog, &run.plan.privileges)
+            .is_some();
+    if (known_keys.is_some() || insert.insert.ignore || adds_column)
         && let Some(role) = Box::pin(internal_role::needed(session, run)).await?
     {
         let statement =

@@ -17,7 +17,7 @@ use txn::TransactionMode;
 const LARGE_ROWS: u64 = 5_000;
 
 /// Returns the inputs for routing with `choice`.
-pub(super) fn context<'a>(session: &Session, run: Run<'a>, choice: PlanChoice) -> RouteContext<'a> {
+pub(crate) fn context<'a>(session: &Session, run: Run<'a>, choice: PlanChoice) -> RouteContext<'a> {
     let mut cx = run.route_context(session);
     cx.session.choice = choice;
     cx

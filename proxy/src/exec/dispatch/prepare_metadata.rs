@@ -196,9 +196,13 @@ async fn prepare_on(
         )
     };
     let epoch = session.worker.epoch();
-    // Metadata that may depend on a session's temporary tables cannot be shared.
-    let is_shareable =
-        reuse == Reuse::Cached && !session.branches.iter().any(|b| b.pins.may_have_tables());
+    // Metadata that may depend on a session's temporary tables or column privileges cannot be shared.
+    let restricted = session
+        .client
+        .column_table(&session.worker.catalog(), &plan.privileges);
+    let is_shareable = reuse == Reuse::Cached
+        && restricted.is_none()
+        && !session.branches.iter().any(|b| b.pins.may_have_tables());
     if let Some(p) = session
         .worker
         .texts

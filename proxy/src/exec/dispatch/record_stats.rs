@@ -42,7 +42,8 @@ impl Session {
         };
         let now = Instant::now();
         running.ended = Some(now);
-        if self.worker.recorder.counts_partitions() {
+        let is_sampled = self.worker.recorder.counts_partitions();
+        if is_sampled {
             let used = run.plan.plan.partitions(&run.route_context(self));
             let writes = run.plan.plan.writes();
             if let Some(running) = &mut self.client.statement.running {
@@ -54,12 +55,15 @@ impl Session {
         };
         let slow = &self.worker.shared.statistics.slow;
         let elapsed = micros(now - running.began);
+        let recorder = &self.worker.recorder;
+        if let Some(weight) = recorder.key_weight(run.plan.plan.writes(), is_sampled, elapsed) {
+            recorder.add_keys(run.plan, &run.route_context(self).args, weight, elapsed);
+        }
         let digest = running.digest.as_ref().map(|d| d.id);
         let is_slow = elapsed >= slow.threshold_us(&self.client.user.name, digest);
         if !is_slow || running.is_logged.is_some() {
             return;
         }
-        let recorder = &self.worker.recorder;
         let registry = &self.worker.shared.registry;
         let is_kept = recorder.has_room(recorder.now_ms(registry) / 1_000);
         let plan = if is_kept && run.text.len() <= EXPLAIN_BYTES_MAX {

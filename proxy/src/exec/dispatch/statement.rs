@@ -7,7 +7,7 @@ use super::temporary_join::TemporaryJoin;
 use super::{insert, missing_object, replica_read, stored_functions};
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
-use crate::exec::system::{account_tables, server_tables, virtual_tables};
+use crate::exec::system::{account_tables, server_tables, stream_variables, virtual_tables};
 use crate::exec::transaction::control;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
@@ -24,6 +24,12 @@ pub(crate) async fn run(session: &mut Session, run: Run<'_>) -> ExecResult {
 pub(crate) async fn execute(session: &mut Session, run: Run<'_>) -> ExecResult {
     if run.plan.flags.hints_variables && set_var_hints::needs_session(session, run) {
         return Box::pin(set_var_hints::run(session, run, run_substitute)).await;
+    }
+    if stream_variables::may_be_in(run) && matches!(&run.plan.plan, Plan::Query(_)) {
+        let text = Box::pin(stream_variables::substitute(session, run)).await?;
+        if text != run.text {
+            return Box::pin(run_substitute(session, &text, run)).await;
+        }
     }
     let is_routed = matches!(&run.plan.plan, Plan::Query(_) | Plan::Insert(_));
     let has_unknown_table = matches!(&run.plan.plan, Plan::Temporary(_));

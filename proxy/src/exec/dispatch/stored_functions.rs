@@ -94,11 +94,21 @@ async fn load_routine(
         let Some(definition) = lease.conn()?.routine_definition(kind, &quoted).await? else {
             return Ok(None);
         };
-        if *first.get_or_insert_with(|| definition.clone()) != definition {
+        let (first_create, first_mode) = &*first.get_or_insert_with(|| definition.clone());
+        let (create, mode) = &definition;
+        if mode != first_mode || without_definer(create) != without_definer(first_create) {
             return Ok(None);
         }
     }
     let flavor = worker.flavor.get();
     Ok(first
         .and_then(|(create, mode)| StoredFunction::read(&create, &mode, &name.database, flavor)))
+}
+
+/// Skips `CREATE DEFINER=...`: an adopted server keeps its own definer, on which the result of a function of
+/// its arguments does not depend.
+fn without_definer(create: &str) -> &str {
+    let keywords = [" AGGREGATE ", " FUNCTION ", " PROCEDURE "].into_iter();
+    let start = keywords.filter_map(|keyword| create.find(keyword)).min();
+    &create[start.unwrap_or(0)..]
 }

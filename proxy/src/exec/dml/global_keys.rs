@@ -11,6 +11,7 @@ pub(crate) mod insert;
 mod owners;
 mod requests;
 mod search;
+mod stream_order;
 pub(crate) mod update_delete;
 
 use super::auto_increment::reserve_explicit_ids;
@@ -34,7 +35,14 @@ impl KeyContext<'_> {
         others: &[KeyedRow],
     ) -> Vec<Candidate<'r>> {
         let identity = |row: &KeyedRow, value: &KeyTuple| {
-            (value.clone(), key.index().map(|_| row.hint.clone()))
+            // A row may move to where the build of the index has already been.
+            let position =
+                (!key.has_all_entries()).then(|| self.keys.scan_key(key).value(&row.values));
+            (
+                value.clone(),
+                key.index().map(|_| row.hint.clone()),
+                position,
+            )
         };
         let others = others
             .iter()
@@ -88,6 +96,17 @@ pub(super) async fn claim(
     old: &[KeyedRow],
     new: &[KeyedRow],
 ) -> Result<(), ExecError> {
+    let mut foreign_keys = cx
+        .catalog
+        .tables
+        .values()
+        .flat_map(|t| &t.definition.foreign_keys);
+    // A staged write deletes and reinserts the rows whose keys change, unless they may have children.
+    if let Err(refusal) = stream_order::check_update(cx, old, new)
+        && foreign_keys.any(|key| key.table == cx.keys.table.name)
+    {
+        return Err(refusal);
+    }
     reserve_ids(session, cx, old, new).await?;
     for key in cx.keys.global() {
         claim_values(session, cx, key, &cx.only_in(key, new, old)).await?;
@@ -101,7 +120,7 @@ async fn claim_values(
     key: &TrackedKey,
     added: &[Candidate<'_>],
 ) -> Result<(), ExecError> {
-    for chunk in added.chunks(VALUES_MAX) {
+    for chunk in added.chunks(cx.keys.batch_size(key, VALUES_MAX)) {
         let found = owners::find(session, cx, key, chunk, SearchLock::OtherShards).await?;
         if let Some(first) = found.owners.iter().map(|(n, _)| *n).min() {
             let is_mariadb = session.worker.flavor.get().mariadb;

@@ -9,7 +9,7 @@ use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
-use catalog::{GrantLevel, Grants, ShardId};
+use catalog::{Catalog, GrantLevel, Grants, ShardId};
 use errors::PrivilegeError;
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ pub(crate) async fn authorize(session: &mut Session, run: Run<'_>) -> Result<(),
         .authorize_possible(run.catalog, &run.plan.privileges)?;
     // The proxy does not know which privileges INVOKER code uses. Whatever a definer's code calls runs as the
     // definer, so only the objects that the statement names matter.
-    for (shard, why) in lenient_shards(session, run)? {
+    for (shard, why) in lenient_shards(session, run.catalog)? {
         for name in &run.plan.tables {
             if let Some(view) = run.catalog.tables.get(name).filter(|t| t.is_view()) {
                 let defining = view.defining_shard(run.catalog).unwrap_or(shard);
@@ -72,12 +72,36 @@ pub(crate) async fn authorize(session: &mut Session, run: Run<'_>) -> Result<(),
     Ok(())
 }
 
+/// Returns true if the session needs [`refresh`] before its privileges are checked.
+pub(crate) fn needs_refresh(client: &ClientState, catalog: &Catalog) -> bool {
+    client.user.is_catalog_user()
+        && client
+            .privileges(catalog)
+            .is_ok_and(|grants| grants.follows_schema())
+}
+
+/// Brings the shard account up to date, also within a command, as after waiting for a cutover. Records
+/// whether the session's connections enforce its column privileges.
+pub(crate) async fn refresh(session: &mut Session) {
+    // The command loop has more to do for a new epoch.
+    let epoch = session.client.account_epoch;
+    session.client.refresh_account(&session.worker).await;
+    session.client.account_epoch = epoch;
+    session.client.access.unchecked_columns = None;
+    if is_possible(&session.client, &mut session.branches) {
+        let catalog = session.worker.catalog();
+        let lenient = lenient_shards(session, &catalog);
+        session.client.access.unchecked_columns =
+            lenient.map_or(Some(REVOKED), |shards| shards.first().map(|(_, why)| *why));
+    }
+}
+
 /// Returns the shards that would allow more than the session may do, each with the reason.
 fn lenient_shards(
     session: &mut Session,
-    run: Run<'_>,
+    catalog: &Catalog,
 ) -> Result<Vec<(ShardId, &'static str)>, ExecError> {
-    let grants = session.client.privileges(run.catalog)?;
+    let grants = session.client.privileges(catalog)?;
     let mut shards = Vec::new();
     if grants.is_superuser() {
         return Ok(shards);
@@ -88,8 +112,8 @@ fn lenient_shards(
         }
     }
     let handles = session.worker.shared.shards();
-    for shard in run.catalog.shard_ids() {
-        let handle = handles.get(run.catalog.shard_name(shard));
+    for shard in catalog.shard_ids() {
+        let handle = handles.get(catalog.shard_name(shard));
         if handle.is_some_and(|handle| handle.login.accounts.is_none()) {
             shards.push((shard, NO_ACCOUNTS));
         }

@@ -7,7 +7,7 @@ use crate::exec::Run;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
 use catalog::user::LoginPolicy;
-use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
+use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName, User, UserName};
 use router::analyze::system_tables::account_tables::{AccountTable, Accounts};
 use router::plan::utility::listing;
 use sql::literal::quote_string_in;
@@ -80,18 +80,19 @@ fn grant_table_rows(worker: &Worker, catalog: &Catalog, table: Accounts) -> Vec<
                 rows.extend(user.roles.iter().map(row));
             }
             _ => {
-                let is_listed = |(level, _): &(GrantLevel, PrivilegeSet)| match level {
+                let is_listed = |level: &GrantLevel| match level {
                     GrantLevel::Global => false,
-                    GrantLevel::Database(_) => table == Accounts::Databases,
+                    GrantLevel::Database(_) | GrantLevel::Pattern(_) => {
+                        table == Accounts::Databases
+                    }
                     GrantLevel::Table(_) => table == Accounts::Tables,
+                    GrantLevel::Column(..) => table == Accounts::Columns,
                     GrantLevel::Routine(_) => table == Accounts::Routines,
                 };
-                rows.extend(
-                    grants
-                        .iter()
-                        .filter(is_listed)
-                        .map(|(level, granted)| grant_row(table, &account, level, granted)),
-                );
+                let mut levels = grants.by_object();
+                levels.extend(grants.iter());
+                let listed = levels.into_keys().filter(is_listed);
+                rows.extend(listed.map(|level| grant_row(table, &account, level, &grants)));
             }
         }
     }
@@ -128,7 +129,7 @@ fn rows_query(worker: &Worker, client: &ClientState, catalog: &Catalog, table: A
             let has_admin_option = false;
             role_row(table, &nobody, &nobody, has_admin_option)
         }
-        _ => grant_row(table, &nobody, GrantLevel::Global, nothing),
+        _ => grant_row(table, &nobody, GrantLevel::Global, &Grants::default()),
     };
     format!("{} LIMIT 0", query(columns))
 }
@@ -148,14 +149,16 @@ fn flags(possible: PrivilegeSet, granted: PrivilegeSet) -> impl Iterator<Item = 
     })
 }
 
-fn grant_row(table: Accounts, account: &UserName, level: GrantLevel, granted: PrivilegeSet) -> Row {
-    let database = level.database().unwrap_or_default();
+fn grant_row(table: Accounts, account: &UserName, level: GrantLevel, grants: &Grants) -> Row {
+    let granted = grants.at(&level);
+    let database = level.database_or_pattern().unwrap_or_default();
     let mut out = row(&[
         ("Host", &account.host),
         ("Db", database),
         ("User", &account.name),
     ]);
-    let (name, kind) = match &level {
+    let (name, detail) = match &level {
+        GrantLevel::Column(name, column) => (&*name.table, column.as_str()),
         GrantLevel::Table(name) => (&*name.table, ""),
         GrantLevel::Routine(id) => (&*id.name.table, id.kind.keyword()),
         _ => ("", ""),
@@ -168,6 +171,8 @@ fn grant_row(table: Accounts, account: &UserName, level: GrantLevel, granted: Pr
         _ => p.column().to_string(),
     };
     let list = Vec::from_iter(granted.iter().map(member)).join(",");
+    let on_columns = grants.on_columns(&TableName::new(database, name));
+    let column_list = Vec::from_iter(on_columns.iter().map(member)).join(",");
     let grantor = ("Grantor", "");
     let time = ("Timestamp", "0000-00-00 00:00:00");
     out.extend(match table {
@@ -176,17 +181,17 @@ fn grant_row(table: Accounts, account: &UserName, level: GrantLevel, granted: Pr
             grantor,
             time,
             ("Table_priv", &list),
-            ("Column_priv", ""),
+            ("Column_priv", &column_list),
         ]),
         Accounts::Columns => row(&[
             ("Table_name", name),
-            ("Column_name", ""),
+            ("Column_name", detail),
             time,
-            ("Column_priv", ""),
+            ("Column_priv", &list),
         ]),
         Accounts::Routines => row(&[
             ("Routine_name", name),
-            ("Routine_type", kind),
+            ("Routine_type", detail),
             grantor,
             ("Proc_priv", &list),
             time,

@@ -16,7 +16,8 @@ pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<
     {
         let listed_in = match level {
             GrantLevel::Global => Accounts::UserPrivileges,
-            GrantLevel::Database(_) => Accounts::SchemaPrivileges,
+            GrantLevel::Column(..) => Accounts::ColumnPrivileges,
+            GrantLevel::Database(_) | GrantLevel::Pattern(_) => Accounts::SchemaPrivileges,
             GrantLevel::Table(_) => Accounts::TablePrivileges,
             GrantLevel::Routine(_) => continue,
         };
@@ -26,6 +27,11 @@ pub(super) fn rows(table: Accounts, account: &UserName, grants: &Grants) -> Vec<
         let privileges = granted.without(Privilege::GrantOption.into());
         let names = privileges.iter().map(Privilege::name);
         let names = names.chain(privileges.is_empty().then_some("USAGE"));
+        // The table has the GRANT OPTION for its columns.
+        let granted = match &level {
+            GrantLevel::Column(name, _) => grants.at(&GrantLevel::Table(name.clone())),
+            _ => granted,
+        };
         out.extend(names.map(|name| privilege_row(table, account, &level, name, granted)));
     }
     out
@@ -40,14 +46,18 @@ pub(super) fn privilege_row(
     granted: PrivilegeSet,
 ) -> Row {
     let grantee = format!("'{}'@'{}'", account.name, account.host);
-    let name = match level {
-        GrantLevel::Table(name) => name.table.as_str(),
-        _ => "",
+    let (name, column) = match level {
+        GrantLevel::Table(name) => (name.table.as_str(), ""),
+        GrantLevel::Column(name, column) => (name.table.as_str(), column.as_str()),
+        _ => ("", ""),
     };
     let object = [
-        ("TABLE_SCHEMA", level.database().unwrap_or_default()),
+        (
+            "TABLE_SCHEMA",
+            level.database_or_pattern().unwrap_or_default(),
+        ),
         ("TABLE_NAME", name),
-        ("COLUMN_NAME", ""),
+        ("COLUMN_NAME", column),
     ];
     let depth = match table {
         Accounts::SchemaPrivileges => 1,

@@ -18,11 +18,7 @@ pub(crate) async fn run(
 ) -> ExecResult {
     let grants = session.client.privileges(run.catalog)?;
     for edit in &mut edits {
-        edit.restrict_to(|table| {
-            !grants
-                .on(&catalog::GrantLevel::Table(table.clone()))
-                .is_empty()
-        });
+        edit.restrict_to(|table| !grants.within_table(table).is_empty());
         let table = edit.table;
         edit.totals = totals(session, run.catalog, table, &edit.sized).await?;
         let columns = run_on_shard(session, shard, async |conn| {

@@ -16,6 +16,7 @@ use catalog::ShardId;
 use errors::TransactionError;
 use shard::TransactionEnd;
 use smallvec::SmallVec;
+use stats::activity::SessionWait;
 
 /// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
 /// shard, so it cannot decide for the others.
@@ -42,7 +43,19 @@ async fn check_shards_in_cluster(
 
 /// Commits every branch and ends the transaction.
 pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
+    session.client.info.position.set_wait(SessionWait::Commit);
+    let committed = commit_and_end(session).await;
+    session.client.info.position.set_wait(SessionWait::Proxy);
+    committed
+}
+
+async fn commit_and_end(session: &mut Session) -> Result<(), ExecError> {
     session.branches.check_aborted().await?;
+    let _permit = if session.worker.is_streaming() {
+        Box::pin(session.admit_commit()).await?
+    } else {
+        None
+    };
     let gid = session.branches.transaction.gid();
     session.client.transactions.last_gid = gid.or(session.client.transactions.last_gid);
     let is_compensating = session.branches.transaction.is_compensating();

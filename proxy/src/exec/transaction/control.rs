@@ -169,6 +169,8 @@ pub(crate) async fn savepoint(
     }
     // The savepoint is sent with each branch's next request; nothing happens there before that.
     for branch in branches.iter_mut().filter(|b| b.open) {
+        // A rollback to the savepoint would remove a later marker from the binlog.
+        branch.conn()?.plan_step_end();
         branch.conn()?.plan_transaction_savepoint(name);
     }
     if let Some(list) = branches.transaction.savepoints() {

@@ -257,7 +257,11 @@ async fn send(
         if parts.start == 0 {
             let shards: SmallVec<[ShardId; 8]> = write.shards().collect();
             branches.warm_pools(worker, client, &shards).await;
+            if write.replicated {
+                branches.write_steps.begin_shared();
+            }
             for (n, shard) in shards.iter().enumerate() {
+                branches.write_steps.shares_next = write.replicated;
                 let variables = UserVariables::needed_if(write.flags.reads_user_variables);
                 branches.acquire(worker, client, *shard, variables).await?;
                 if n == 0 && shards.len() > 2 {

@@ -2,6 +2,7 @@
 //! two sessions cannot deadlock.
 
 use super::commit::commit_all;
+use super::read_lock;
 use crate::exec::backend::leased;
 use crate::exec::{Run, default_shard};
 use crate::session::branches::Branches;
@@ -116,13 +117,14 @@ fn shards_of(
     })
 }
 
-/// Runs UNLOCK TABLES on every shard that holds table locks.
+/// Runs UNLOCK TABLES on every shard that holds table locks, and releases the read lock.
 pub(crate) async fn unlock(session: &mut Session, run: Run<'_>) -> ExecResult {
     if session.branches.locked().next().is_some() {
         // As on a server, releasing table locks commits the transaction.
         commit_all(session).await?;
     }
     unlock_all(&mut session.branches).await?;
+    Box::pin(read_lock::unlock(session)).await?;
     Ok(session.ok(run.more))
 }
 

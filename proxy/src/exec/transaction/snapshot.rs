@@ -305,7 +305,8 @@ async fn attempt(
     }
 }
 
-async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
+/// Leases the session's connections for a snapshot of the shards.
+pub(super) async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
     // A snapshot locks nothing, even if the statement that needs it will.
     let mut write_set = session.client.statement.write_set.get_mut().clone();
     write_set.locks_reads = false;

@@ -42,6 +42,25 @@ impl Shared {
     ) -> Vec<(ThreadAddress, LockClient)> {
         let wanted = BTreeSet::from_iter(request.threads);
         let now_ms = self.registry.now_ms();
+        let catalog = self.catalog();
+        let literals = self.statistics.literals();
+        if let Some(at_ms) = request.at_ms {
+            let shards = self.shards();
+            let past = |thread: ThreadAddress| {
+                let mut all = shards.iter();
+                let (name, _) = all.find(|(_, shard)| shard.login.address() == thread.server)?;
+                let shard = catalog.shard_named(name)?.id.0;
+                let id = thread.id as u32;
+                self.registry.all().iter().find_map(|session| {
+                    let is_open = session.in_transaction();
+                    let number = session.with_trail(|t| t.using(shard, id, at_ms, is_open))?;
+                    let mut client = session.lock_client(thread.id, now_ms, literals, &catalog);
+                    client.transaction = session.with_trail(|t| t.lines(number, &catalog));
+                    Some((thread.clone(), client))
+                })
+            };
+            return wanted.into_iter().filter_map(past).collect();
+        }
         let client = |thread: std::sync::Arc<shard::PooledThread>| {
             let server = thread.login.address();
             let id = thread.id.into();
@@ -49,7 +68,7 @@ impl Shared {
             let session = self.registry.get(thread.session()?)?;
             Some((
                 found.clone(),
-                session.lock_client(id, now_ms, self.statistics.literals()),
+                session.lock_client(id, now_ms, literals, &catalog),
             ))
         };
         shard::leased_threads()

@@ -103,7 +103,7 @@ impl CopyStream {
                     self.shared.placer.learn(conn).await?;
                 }
                 Err(e) if e.is_lock_conflict() => {
-                    if table.may_collide() {
+                    if table.may_displace() {
                         // The affected-row counts of some batches are lost.
                         self.shared.needs_verification.set(true);
                     }

@@ -9,7 +9,7 @@ use crate::lexer::{Op, TokenKind};
 pub enum Secret {
     /// The plaintext password.
     Password(String),
-    /// The mysql_native_password hash.
+    /// The hash that a server stores for mysql_native_password or caching_sha2_password.
     Hash(String),
 }
 
@@ -38,6 +38,10 @@ pub enum AccountOption {
     ConnectionsMax(u32),
     /// WITH GRANT OPTION.
     GrantOption,
+    /// RETAIN CURRENT PASSWORD.
+    RetainPassword,
+    /// DISCARD OLD PASSWORD.
+    DiscardOldPassword,
 }
 
 /// Options that only restate a default, as in the output of SHOW CREATE USER.
@@ -53,11 +57,22 @@ pub(super) fn user_list(cursor: &mut Cursor<'_>) -> ParseResult<UserList> {
         let user = named_user(c)?;
         Ok((user, c.eat("IDENTIFIED").then(|| secret(c)).transpose()?))
     })?;
+    let mut options = Vec::from_iter(rotation(cursor));
+    if let Some(rotation) = options.first() {
+        if users.len() > 1 || cursor.is_op(Op::Comma) {
+            return Err("RETAIN or DISCARD with several users; use one statement for each");
+        }
+        let needs_secret = *rotation == AccountOption::RetainPassword;
+        require(
+            users
+                .iter()
+                .all(|(_, secret)| secret.is_some() == needs_secret),
+        )?;
+    }
     let default_roles = cursor
         .eat_all(&["DEFAULT", "ROLE"])
         .then(|| role_choice(cursor))
         .transpose()?;
-    let mut options = Vec::new();
     while !cursor.at_end() && !cursor.is_op(Op::Semicolon) {
         if !DEFAULTS.iter().any(|words| cursor.eat_all(words)) {
             cursor.eat("WITH");
@@ -69,6 +84,16 @@ pub(super) fn user_list(cursor: &mut Cursor<'_>) -> ParseResult<UserList> {
         options,
         default_roles,
     })
+}
+
+/// Parses RETAIN CURRENT PASSWORD or DISCARD OLD PASSWORD, if it is next.
+pub(super) fn rotation(cursor: &mut Cursor<'_>) -> Option<AccountOption> {
+    if cursor.eat_all(&["RETAIN", "CURRENT", "PASSWORD"]) {
+        return Some(AccountOption::RetainPassword);
+    }
+    cursor
+        .eat_all(&["DISCARD", "OLD", "PASSWORD"])
+        .then_some(AccountOption::DiscardOldPassword)
 }
 
 fn option(cursor: &mut Cursor<'_>) -> ParseResult<AccountOption> {
@@ -145,7 +170,16 @@ fn secret(cursor: &mut Cursor<'_>) -> ParseResult<Secret> {
     cursor
         .eat_one(&["USING", "AS"])
         .ok_or("a plugin without a password")?;
-    hash_or_password(cursor)
+    let Some(token) = cursor.peek().filter(|t| t.kind == TokenKind::Hex) else {
+        return hash_or_password(cursor);
+    };
+    cursor.next();
+    // The literal is 0x... or X'...'.
+    let digits = cursor.bytes(token).get(2..).unwrap_or_default();
+    let bytes = hex::decode(digits.strip_suffix(b"'").unwrap_or(digits)).map_err(|_| SYNTAX)?;
+    String::from_utf8(bytes)
+        .map(Secret::Hash)
+        .map_err(|_| SYNTAX)
 }
 
 /// Parses `PASSWORD('text')` or a hash.

@@ -12,7 +12,7 @@ use crate::lexer::{Op, TokenKind};
 pub enum GrantTarget {
     /// `*.*`.
     Global,
-    /// `database.*`; `None` for `*`, the current database.
+    /// `database.*`, with its wildcards and escapes; `None` for `*`, the current database.
     Database(Option<String>),
     /// A table or view.
     Table(ObjectName),
@@ -22,13 +22,22 @@ pub enum GrantTarget {
     Function(ObjectName),
 }
 
+/// A privilege as written in GRANT or REVOKE.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NamedPrivilege {
+    /// The name in upper case, such as `CREATE VIEW`. ALL PRIVILEGES is `ALL`.
+    pub name: String,
+    /// The columns that it is limited to, if any.
+    pub columns: Vec<String>,
+}
+
 /// GRANT or REVOKE of privileges.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PrivilegeChange {
     /// REVOKE.
     pub revoke: bool,
-    /// The names in upper case, such as `CREATE VIEW`. ALL PRIVILEGES is `ALL`.
-    pub privileges: Vec<String>,
+    /// The privileges.
+    pub privileges: Vec<NamedPrivilege>,
     /// What they apply to.
     pub target: GrantTarget,
     /// The grantees. On MariaDB, GRANT may also give them passwords and options.
@@ -40,10 +49,8 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, revoke: bool) -> ParseResult<Accoun
     let preposition = if revoke { "FROM" } else { "TO" };
     let start = *cursor;
     let privileges = list(cursor, privilege).unwrap_or_default();
-    if cursor.is_op(Op::LParen) {
-        return Err("column privileges; grant SELECT on a view instead");
-    }
-    if revoke && privileges == ["ALL", "GRANT OPTION"] && cursor.eat("FROM") {
+    let names = privileges.iter().map(|privilege| privilege.name.as_str());
+    if revoke && names.eq(["ALL", "GRANT OPTION"]) && cursor.eat("FROM") {
         return Ok(AccountStatement::RevokeAll(list(cursor, named_user)?));
     }
     if privileges.is_empty() || !cursor.eat("ON") {
@@ -73,7 +80,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, revoke: bool) -> ParseResult<Accoun
     }))
 }
 
-fn privilege(cursor: &mut Cursor<'_>) -> ParseResult<String> {
+fn privilege(cursor: &mut Cursor<'_>) -> ParseResult<NamedPrivilege> {
     let mut words = Vec::new();
     while let Some(word) = cursor.peek().filter(|t| t.kind == TokenKind::Word)
         && !cursor.is_any(&["ON", "TO", "FROM"])
@@ -82,7 +89,12 @@ fn privilege(cursor: &mut Cursor<'_>) -> ParseResult<String> {
         cursor.next();
     }
     require(!words.is_empty())?;
-    Ok(words.join(" ").replace("ALL PRIVILEGES", "ALL"))
+    let name = words.join(" ").replace("ALL PRIVILEGES", "ALL");
+    let mut columns = Vec::new();
+    if name != "ALL" && cursor.is_op(Op::LParen) {
+        columns = cursor.name_list().ok_or(SYNTAX)?;
+    }
+    Ok(NamedPrivilege { name, columns })
 }
 
 fn target(cursor: &mut Cursor<'_>) -> ParseResult<GrantTarget> {
@@ -119,11 +131,5 @@ fn target(cursor: &mut Cursor<'_>) -> ParseResult<GrantTarget> {
         *cursor = start;
         return cursor.object_name().map(GrantTarget::Table).ok_or(SYNTAX);
     }
-    // A server treats the name as a pattern. Here an underscore matches only itself.
-    if database.replace("\\%", "").contains('%') {
-        return Err("database name patterns; name each database");
-    }
-    Ok(GrantTarget::Database(Some(
-        database.replace("\\_", "_").replace("\\%", "%"),
-    )))
+    Ok(GrantTarget::Database(Some(database)))
 }

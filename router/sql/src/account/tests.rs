@@ -23,7 +23,7 @@ fn equivalent_forms_parse_alike() {
         ),
         ("SET DEFAULT ROLE r FOR a", "ALTER USER a DEFAULT ROLE r"),
         (
-            r"GRANT ALL ON `my\_db`.* TO a",
+            "GRANT ALL ON `my_db`.* TO a",
             "grant all privileges on table my_db.* to 'a'",
         ),
         ("REVOKE r, 'q' FROM a", "REVOKE `r`, q FROM a"),
@@ -41,8 +41,8 @@ fn equivalent_forms_parse_alike() {
 #[test]
 fn other_statements_are_unsupported_or_not_recognized() {
     for sql in [
-        "GRANT SELECT (x) ON d.t TO a",
-        "GRANT SELECT ON `d%`.* TO a",
+        "GRANT SELECT () ON d.t TO a",
+        "ALTER USER a, b DISCARD OLD PASSWORD",
         "REVOKE SELECT ON d.* FROM a IDENTIFIED BY 'x'",
         "CREATE USER a IDENTIFIED BY 'x' REQUIRE X509",
         "CREATE USER a IDENTIFIED VIA unix_socket",

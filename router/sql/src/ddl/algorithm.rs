@@ -43,6 +43,10 @@ pub struct AlterClauses {
     pub has_check: bool,
     /// True if the statement has the same effect on an empty copy of the table without foreign keys.
     pub fits_empty_copy: bool,
+    /// True if the statement at most adds indexes on columns, as opposed to expressions.
+    pub only_adds_indexes: bool,
+    /// True if the statement at most drops or renames indexes.
+    pub only_drops_indexes: bool,
     is_create_index: bool,
     /// Byte ranges: the word ONLINE, the table name, and the values of ALGORITHM and LOCK.
     online: Option<Range<usize>>,
@@ -75,8 +79,27 @@ impl AlterClauses {
         out.table = table..c.end_of_last();
         out.read_wait(&mut c);
         out.insert_at = c.end_of_last();
-        for (action, _) in split_at_commas(c, usize::MAX) {
+        let has = |word: &str| (0..start.rest().len()).any(|n| start.is_word_at(n, word));
+        let has_expression = (0..c.rest().len()).any(|n| {
+            (c.is_op_at(n, Op::LParen) || c.is_op_at(n, Op::Comma)) && c.is_op_at(n + 1, Op::LParen)
+        });
+        out.only_adds_indexes = !has_expression
+            && !["REPLACE", "PARTITION", "PARTITIONING"]
+                .into_iter()
+                .any(has);
+        out.only_drops_indexes = true;
+        for (mut action, _) in split_at_commas(c, usize::MAX) {
             out.read_drop(action);
+            if !action.is_any(&["ALGORITHM", "LOCK", "DISABLE", "ENABLE"]) {
+                let verb = action.eat_one(&["ADD", "DROP", "RENAME"]);
+                if action.is_word("CONSTRAINT") && action.is_word_at(2, "UNIQUE") {
+                    action.index += 2;
+                }
+                let verb = verb
+                    .filter(|_| action.is_any(&["INDEX", "KEY", "UNIQUE", "FULLTEXT", "SPATIAL"]));
+                out.only_adds_indexes &= out.is_create_index || verb == Some("ADD");
+                out.only_drops_indexes &= matches!(verb, Some("DROP" | "RENAME"));
+            }
         }
         while !c.at_end() && !c.is_op(Op::Semicolon) {
             if !(out.read_option(&mut c) || out.is_create_index && out.read_wait(&mut c)) {
@@ -86,7 +109,6 @@ impl AlterClauses {
         if out.is_create_index {
             out.insert_at = c.end_of_last();
         }
-        let has = |word: &str| (0..start.rest().len()).any(|n| start.is_word_at(n, word));
         out.fits_empty_copy = !NEEDS_REAL_TABLE.into_iter().any(has);
         out.has_check = has("CHECK");
         Some(out)
@@ -136,6 +158,19 @@ impl AlterClauses {
         true
     }
 
+    /// Returns the statement `text` with the algorithm and the lock left to the server. A plain server cannot
+    /// do online all that a cluster can.
+    pub fn with_default_options(&self, text: &[u8]) -> String {
+        let mut splices = Splices::default();
+        if let Some(online) = &self.online {
+            splices.replace(online.clone(), "");
+        }
+        for value in self.algorithms.iter().chain(&self.locks) {
+            splices.replace(value.clone(), "DEFAULT");
+        }
+        String::from_utf8_lossy(&splices.apply(text)).into_owned()
+    }
+
     /// Returns the statement `text` for another table, given by its quoted name, and with these options.
     pub fn rewrite(&self, text: &[u8], table: &str, algorithm: &str, lock: &str) -> Vec<u8> {
         let mut splices = Splices::default();
@@ -177,6 +212,18 @@ mod tests {
         let clauses = AlterClauses::of(Cursor::new(text, &lexed.tokens, mode)).unwrap();
         let sql = String::from_utf8(clauses.rewrite(text, "p", "COPY", "SHARED")).unwrap();
         (clauses, Vec::from_iter(sql.split_whitespace()).join(" "))
+    }
+
+    #[test]
+    fn statements_that_only_add_indexes_are_recognized() {
+        let keeps = |text: &str| rewritten(text).0.only_adds_indexes;
+        assert!(keeps("CREATE INDEX i ON t (a, b(3))"));
+        assert!(keeps(
+            "ALTER TABLE t ADD KEY (a), ADD INDEX j (b), LOCK = NONE"
+        ));
+        assert!(!keeps("ALTER TABLE t ADD PRIMARY KEY (a)"));
+        assert!(!keeps("CREATE INDEX i ON t (a, (b + 1))"));
+        assert!(!keeps("ALTER TABLE t ADD KEY (a), ADD c INT"));
     }
 
     #[test]

@@ -35,6 +35,14 @@ impl RequiredPrivilege {
         }
     }
 
+    /// Returns the table, if `grants` have this privilege only on some of its columns.
+    fn held_on_columns(&self, grants: &Grants) -> Option<&TableName> {
+        let Self::On(any_of, GrantLevel::Table(table)) = self else {
+            return None;
+        };
+        (grants.on_columns(table).has_any(*any_of) && !self.is_held(grants)).then_some(table)
+    }
+
     /// Returns a server's error for a user who lacks this privilege.
     pub fn error(&self, user: &UserName) -> ClientError {
         let global = |privilege, what: &str| PrivilegeError::GlobalPrivilegeDenied {
@@ -74,7 +82,11 @@ pub fn denied(user: &UserName, privilege: Privilege, level: &GrantLevel) -> Clie
             account,
             database: name.clone(),
         },
-        GrantLevel::Table(name) => PrivilegeError::CommandDenied {
+        GrantLevel::Pattern(pattern) => PrivilegeError::DatabaseAccessDenied {
+            account,
+            database: pattern.as_str().to_string(),
+        },
+        GrantLevel::Table(name) | GrantLevel::Column(name, _) => PrivilegeError::CommandDenied {
             privilege,
             account,
             table: name.to_string(),
@@ -93,6 +105,8 @@ pub fn denied(user: &UserName, privilege: Privilege, level: &GrantLevel) -> Clie
 pub struct RequiredPrivileges {
     pub(super) certain: Vec<RequiredPrivilege>,
     possible: Vec<RequiredPrivilege>,
+    /// True if a privilege on any column stands for that on its table, because a shard checks the columns.
+    pub(super) accepts_columns: bool,
     /// True if a session whose password has expired may run the statement.
     pub allows_expired_password: bool,
 }
@@ -116,14 +130,25 @@ impl RequiredPrivileges {
         self.certain.iter().chain(&self.possible)
     }
 
+    fn is_met(&self, need: &RequiredPrivilege, grants: &Grants) -> bool {
+        need.is_held(grants) || self.accepts_columns && need.held_on_columns(grants).is_some()
+    }
+
+    /// The tables for which the statement may rely on column privileges, which only a shard can check.
+    pub fn column_tables(&self, grants: &Grants) -> Vec<&TableName> {
+        self.all()
+            .filter_map(|need| need.held_on_columns(grants))
+            .collect()
+    }
+
     /// The first privilege that the statement certainly requires and `grants` lack.
     pub fn missing(&self, grants: &Grants) -> Option<&RequiredPrivilege> {
-        self.certain.iter().find(|need| !need.is_held(grants))
+        self.certain.iter().find(|need| !self.is_met(need, grants))
     }
 
     /// The first privilege that the statement may require and `grants` lack.
     pub fn possibly_missing(&self, grants: &Grants) -> Option<&RequiredPrivilege> {
-        self.all().find(|need| !need.is_held(grants))
+        self.all().find(|need| !self.is_met(need, grants))
     }
 
     /// The tables, if the statement certainly requires only SELECT on tables.

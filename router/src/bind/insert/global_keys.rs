@@ -75,6 +75,7 @@ impl InsertPlan {
         let is_needed = |at: usize| {
             let mut with_column = keys.keys.iter().filter(|key| key.columns.contains(&at));
             with_column.any(|key| match key.enforcement {
+                _ if global.reads_back => key.name == "PRIMARY",
                 KeyEnforcement::None => is_upsert,
                 KeyEnforcement::Sequence => is_upsert || !is_generated,
                 KeyEnforcement::Index(..) | KeyEnforcement::Scan => true,
@@ -83,6 +84,9 @@ impl InsertPlan {
         let value = |(at, part): (usize, &KeyPart)| {
             if !is_needed(at) || is_generated && part.column.auto_increment {
                 return Some(None);
+            }
+            if part.column.generated.is_some() {
+                return None;
             }
             let given = global.positions[at].and_then(|position| self.values(row).get(position));
             let Some(given) = given.filter(|v| v.kind != ValueKind::Default) else {

@@ -1,7 +1,7 @@
-//! The rows of SHOW GRANTS and SHOW CREATE USER, as MariaDB or MySQL prints them, without password hashes.
+//! The rows of SHOW GRANTS and SHOW CREATE USER, as MariaDB or MySQL prints them.
 
 use catalog::user::LoginPolicy;
-use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, User, UserName};
+use catalog::{Catalog, GrantLevel, Grants, Privilege, PrivilegeSet, TableName, User, UserName};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
 
@@ -77,8 +77,26 @@ pub fn of_user(
 
 /// Returns a CREATE USER statement with the login options that differ from the defaults.
 pub fn create_user(account: &UserName, policy: &LoginPolicy) -> String {
+    create_statement(account, None, policy)
+}
+
+/// Like [`create_user`], with the hash of the current password if such a server can use one.
+pub fn create_user_with_password(account: &UserName, user: &User, mariadb: bool) -> String {
+    create_statement(
+        account,
+        user.password.identified_clause(mariadb),
+        &user.policy,
+    )
+}
+
+fn create_statement(
+    account: &UserName,
+    identified: Option<String>,
+    policy: &LoginPolicy,
+) -> String {
     let number = |name: &str, n: u32| (n > 0).then(|| format!("{name} {n}"));
     let options = [
+        identified,
         policy.requires_tls.then(|| "REQUIRE SSL".to_string()),
         number("WITH MAX_USER_CONNECTIONS", policy.connections_max),
         number("PASSWORD EXPIRE INTERVAL", policy.lifetime_days).map(|option| option + " DAY"),
@@ -107,14 +125,17 @@ fn quoted(account: &UserName) -> String {
 
 fn privileges(grants: &Grants, grantee: &str, policy: &LoginPolicy, mariadb: bool) -> Vec<String> {
     let below = grants
-        .iter()
+        .by_object()
+        .into_iter()
         .filter(|(level, _)| *level != GrantLevel::Global);
     let row = |(level, set): (GrantLevel, PrivilegeSet)| {
-        let mut row = format!(
-            "GRANT {} ON {} TO {grantee}",
-            names(&level, set, mariadb),
-            target(&level)
-        );
+        let list = match &level {
+            GrantLevel::Table(table) if !grants.on_columns(table).is_empty() => {
+                names_with_columns(grants, table, set.known_to(mariadb))
+            }
+            _ => names(&level, set, mariadb),
+        };
+        let mut row = format!("GRANT {list} ON {} TO {grantee}", target(&level));
         let has_policy = mariadb && level == GrantLevel::Global;
         if has_policy && policy.requires_tls {
             row += " REQUIRE SSL";
@@ -152,11 +173,32 @@ fn names(level: &GrantLevel, set: PrivilegeSet, mariadb: bool) -> String {
     }
 }
 
+/// Lists the privileges `on_table`, and those on the table's columns.
+fn names_with_columns(grants: &Grants, table: &TableName, on_table: PrivilegeSet) -> String {
+    let mut names = Vec::new();
+    for privilege in PrivilegeSet::OF_TABLES.iter() {
+        if on_table.has(privilege) {
+            names.push(privilege.name().to_string());
+        }
+        let columns = grants
+            .columns_of(table)
+            .filter(|(_, set)| set.has(privilege));
+        let columns = Vec::from_iter(columns.map(|(name, _)| quote_name(name)));
+        if !columns.is_empty() {
+            names.push(format!("{} ({})", privilege.name(), columns.join(", ")));
+        }
+    }
+    names.join(", ")
+}
+
 fn target(level: &GrantLevel) -> String {
     match level {
         GrantLevel::Global => "*.*".to_string(),
-        GrantLevel::Database(database) => format!("{}.*", quote_name(database)),
-        GrantLevel::Table(name) => name.quoted(),
+        GrantLevel::Database(database) => {
+            format!("{}.*", quote_name(&database.replace('%', "\\%")))
+        }
+        GrantLevel::Pattern(pattern) => format!("{}.*", quote_name(pattern.as_str())),
+        GrantLevel::Table(name) | GrantLevel::Column(name, _) => name.quoted(),
         GrantLevel::Routine(id) => format!("{} {}", id.kind.keyword(), id.name.quoted()),
     }
 }

@@ -24,6 +24,11 @@ pub fn check_alter(
     }
     let has = |word: &[u8]| has_word(text, tokens, word);
     let name = || table.name.to_string();
+    // A consumer is one more copy of the table.
+    if catalog.is_streaming() && has(b"ADD") {
+        let same = check_definition(text, tokens, true).and(check_sequences(text, tokens));
+        same.map_err(|_| DdlError::DefaultWhileStreaming)?;
+    }
     let is_sharded = table.sharding().is_some();
     let renames = actions
         .iter()

@@ -2,6 +2,7 @@
 
 use crate::Refusal;
 use crate::analyze::program::Program;
+use crate::analyze::table_references::{CommonPlacement, ReferencedTables};
 use crate::parse::functions::{Effects, NameQuoting, effects};
 use crate::parse::statement_flags::{StatementFlags, uses_sequences};
 use crate::parse::tokens::{is_any_word, is_word};
@@ -102,4 +103,17 @@ pub fn check_replaced(catalog: &Catalog, old: &Table, shards: &[ShardId]) -> Res
         }
     }
     Ok(())
+}
+
+/// Returns true if a stored program that names these tables can run inside `shard` alone.
+pub fn is_confined_to(program: Program<'_>, names: &ReferencedTables, shard: ShardId) -> bool {
+    let common = names.common_placement();
+    let mut reference_tables = names
+        .tables
+        .iter()
+        .filter(|t| t.placement == Placement::Reference);
+    // The program would change only its own shard's copy of the reference table.
+    let changes_copy = reference_tables.any(|t| program.may_modify(&t.name.table));
+    common == CommonPlacement::NoTables
+        || common == CommonPlacement::OneShard(shard) && !changes_copy
 }

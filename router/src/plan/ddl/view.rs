@@ -1,10 +1,14 @@
-//! Classifies a new view by the plan of its query.
+//! Classifies a new view by the plan of its query, and chooses its shards.
 
 use crate::Refusal;
 use crate::analyze::context::PlanContext;
+use crate::analyze::program::Program;
+use crate::analyze::table_references::{CommonPlacement, ReferencedTables, referenced_tables};
+use crate::analyze::views;
+use crate::parse::statement_flags::StatementFlags;
 use crate::plan::query_plan::Target;
-use crate::plan::{Plan, PlannedStatement};
-use catalog::Table;
+use crate::plan::{Plan, PlannedStatement, no_shards};
+use catalog::{Capability, Catalog, Placement, ShardId, Table, TableDefinition, TableName};
 use errors::DdlError;
 use sql::Lexed;
 use std::sync::Arc;
@@ -55,4 +59,120 @@ impl ViewRows {
             _ => Err(unsupported().into()),
         }
     }
+}
+
+/// Where a new view is created.
+#[derive(Debug, Clone)]
+pub struct ViewLocation {
+    /// The shards that get the view.
+    pub shards: Vec<ShardId>,
+    /// How the view's rows are distributed; `None` if one shard has all its tables.
+    pub rows: Option<ViewRows>,
+}
+
+impl ViewLocation {
+    /// Locates the view `name`, or returns why the cluster cannot have it. `program` has the tokens of
+    /// `query`.
+    pub fn of(
+        ctx: PlanContext<'_>,
+        name: &TableName,
+        program: Program<'_>,
+        query: &[u8],
+    ) -> Result<Self, Refusal> {
+        let PlanContext {
+            catalog, database, ..
+        } = ctx;
+        let Program { text, tokens } = program;
+        let names = referenced_tables(catalog, database, text, tokens);
+        if names.information_schema {
+            return Err(DdlError::InformationSchemaInDdl { what: "a view" }.into());
+        }
+        let flags = StatementFlags::of(text, tokens);
+        let of_connection = flags.named_locks || flags.last_insert_id;
+        if of_connection || flags.session_values {
+            return Err(DdlError::SessionFunctionInView.into());
+        }
+        program.check_locks(catalog, database)?;
+        let default_shard = catalog.default_shard(Some(&name.database));
+        let default_shard = default_shard.ok_or_else(no_shards)?;
+        let one = |shard| ViewLocation {
+            shards: vec![shard],
+            rows: None,
+        };
+        // PostgreSQL has no views of the cluster, so the dialect shard computes this one by a gather.
+        let is_adapted = |t: &Arc<Table>| {
+            t.placement != Placement::Reference
+                && !catalog.placement_has(&t.placement, Capability::StoredObjects)
+        };
+        match names.common_placement() {
+            _ if names.tables.iter().any(is_adapted) => {
+                let shard = shard_of_unsharded_tables(catalog, &names)?
+                    .or(catalog.dialect_shard().map(|s| s.id));
+                return Ok(ViewLocation {
+                    shards: Vec::from_iter(shard),
+                    rows: Some(ViewRows::Gathered),
+                });
+            }
+            CommonPlacement::OneShard(shard) => return Ok(one(shard)),
+            CommonPlacement::NoTables => return Ok(one(default_shard)),
+            CommonPlacement::Reference | CommonPlacement::Sharded(_) => {}
+            CommonPlacement::DifferentShards(t, _) => {
+                let table = t.to_string();
+                return Err(DdlError::UnsupportedView { table }.into());
+            }
+        }
+        let rows = ViewRows::of(ctx, query)?;
+        let shards = match rows {
+            ViewRows::Sharded(_) | ViewRows::Reference => {
+                catalog.shards_with(Capability::StoredObjects)
+            }
+            // The view can only be created on a server that has all its tables.
+            ViewRows::Gathered => {
+                vec![shard_of_unsharded_tables(catalog, &names)?.unwrap_or(default_shard)]
+            }
+        };
+        Ok(ViewLocation {
+            shards,
+            rows: Some(rows),
+        })
+    }
+
+    /// Returns the view's placement, given the first of its shards and its definition there.
+    pub fn placement(
+        &self,
+        ctx: PlanContext<'_>,
+        shard: ShardId,
+        definition: &TableDefinition,
+    ) -> Placement {
+        match &self.rows {
+            Some(ViewRows::Reference) => Placement::Reference,
+            Some(ViewRows::Sharded(like)) => match views::sharding(ctx, definition, like) {
+                Some(sharding) => Placement::Sharded(Box::new(sharding)),
+                None => Placement::View(shard),
+            },
+            Some(ViewRows::Gathered) | None => Placement::View(shard),
+        }
+    }
+}
+
+/// Returns the shard of the unsharded tables in `names`, if any; fails if they are on different shards.
+fn shard_of_unsharded_tables(
+    catalog: &Catalog,
+    names: &ReferencedTables,
+) -> Result<Option<ShardId>, Refusal> {
+    let mut found: Option<(ShardId, &TableName)> = None;
+    for t in &names.tables {
+        let (Placement::Single(shard) | Placement::View(shard)) = t.placement else {
+            continue;
+        };
+        let shard = catalog.describing_shard(shard);
+        match found {
+            Some((other, name)) if other != shard => {
+                let table = name.to_string();
+                return Err(DdlError::UnsupportedView { table }.into());
+            }
+            _ => found = Some((shard, &t.name)),
+        }
+    }
+    Ok(found.map(|h| h.0))
 }

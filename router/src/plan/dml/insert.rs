@@ -373,8 +373,19 @@ impl InsertPlan {
                 Plan::Query(staged) => Ok(staged),
                 _ => Err(crate::plan::no_shards()),
             });
+        let handling = DuplicateHandling::of(planner, Some(&keys), insert)?;
+        let analyses = table.definition.triggers.iter().flat_map(|t| &t.analysis);
+        let mut set_by_triggers = analyses.flat_map(|analysis| &analysis.sets);
+        let reads_back = handling == DuplicateHandling::Error
+            && keys
+                .columns
+                .iter()
+                .any(|part| part.column.generated.is_some())
+            && keys.primary().is_some()
+            && set_by_triggers.all(|column| keys.position(column).is_none());
         Ok(Some(Box::new(GlobalInsert {
-            handling: DuplicateHandling::of(planner, Some(&keys), insert)?,
+            handling,
+            reads_back,
             positions: keys.columns.iter().map(position).collect(),
             keys,
             staged,
@@ -410,6 +421,8 @@ pub struct GlobalInsert {
     pub keys: Arc<GlobalKeys>,
     /// What the statement does with duplicates.
     pub handling: DuplicateHandling,
+    /// The keys have generated columns, and are read by primary key after the rows are written.
+    pub reads_back: bool,
     /// For each tracked column, its position in a row, if the statement lists it.
     pub(crate) positions: Vec<Option<usize>>,
     /// The plan for values that a server has to compute or convert.

@@ -6,7 +6,7 @@ use crate::analyze::block::{AnalyzedExpr, Block, BlockKind, Body, OrderItem, Que
 use crate::analyze::condition::source;
 use crate::analyze::dml::{changed_columns, changed_instances, is_multi_table_delete};
 use crate::analyze::expr_children::is_name;
-use crate::analyze::instance::{Relation, TableInstance, TableInstanceId, primary_key};
+use crate::analyze::instance::{Relation, TableInstance, TableInstanceId};
 use crate::analyze::semi_join::JoinKeyType;
 use crate::parse::statement_flags::StatementFlags;
 use crate::parse::value_source::ValueSource;
@@ -254,7 +254,7 @@ fn order_clause(items: &[OrderItem<'_>]) -> Option<SqlTemplate> {
 /// The inner query of `WHERE id IN (SELECT id FROM (SELECT id FROM target ...) x)`, which finds exactly the
 /// rows to write. Clients nest it because servers reject LIMIT, and MySQL the target, directly under IN.
 fn derived_keys(analysis: &Analysis<'_>, table: &Table) -> Option<QueryId> {
-    let key = only(&primary_key(&table.definition)?.columns)?;
+    let key = only(&table.definition.whole_primary_key()?.columns)?;
     let is_key = |e: &AnalyzedExpr<'_>| Some(only(&e.columns)?.name.last()?.value.is_name(key));
     let source_of_keys = |id: QueryId| {
         let query = &analysis.queries[id];

@@ -51,9 +51,31 @@ impl GlobalKeys {
         Ok(cells[..self.columns.len()].to_vec())
     }
 
+    /// The most values of `key` to search for in one statement, if `usual` is the limit for whole columns.
+    pub fn batch_size(&self, key: &TrackedKey, usual: usize) -> usize {
+        // With more long prefixes, MySQL exceeds `range_optimizer_max_mem_size` and scans the table.
+        const PREFIXES_MAX: usize = 100;
+        if self.has_prefix(key) {
+            usual.min(PREFIXES_MAX)
+        } else {
+            usual
+        }
+    }
+
     /// The condition that a row has one of these values of `key`.
     pub fn row_condition(&self, key: &TrackedKey, values: &[&KeyTuple]) -> String {
-        self.any_of(key, &self.row_columns(key), values)
+        let columns = self.row_columns(key);
+        if !self.has_prefix(key) {
+            return self.any_of(key, &columns, values);
+        }
+        let each = values.iter().map(|value| {
+            let parts = key.columns.iter().zip(value.iter());
+            let ranges = parts.filter_map(|(at, part)| self.columns[*at].prefix_range(part));
+            let mut all = vec![self.equals(key, &columns, value)];
+            all.extend(ranges);
+            all.join(" AND ")
+        });
+        Vec::from_iter(each).join(" OR ")
     }
 
     /// A locking read of the rows that have one of these values of `key`. It returns [`ordinals`], then the
@@ -196,7 +218,7 @@ impl GlobalKeys {
     }
 
     fn row_columns(&self, key: &TrackedKey) -> Vec<String> {
-        let name = |at: &usize| quote_name(&self.columns[*at].column.name);
+        let name = |at: &usize| self.columns[*at].indexed("");
         key.columns.iter().map(name).collect()
     }
 

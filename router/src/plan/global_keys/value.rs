@@ -1,7 +1,7 @@
 //! Values of unique key columns, in a form that does not depend on a session's character sets or time zone.
 
 use catalog::column_type::TypeParts;
-use catalog::definition::Column;
+use catalog::definition::{Column, IndexedColumn, TableDefinition};
 use catalog::global_index::ValueClass;
 use catalog::{KeyType, TextRule};
 use sql::ident::quote_name;
@@ -23,11 +23,16 @@ const VERBATIM: TextRule = TextRule {
     ordered: false,
 };
 
+/// A length that fits into a TEXT or BLOB column in any character set.
+const LARGE_LITERAL_MAX: u32 = 16_383;
+
 /// A column of a unique key or of the sharding key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyPart {
     /// The column.
     pub column: Column,
+    /// The length of the prefix that the key has, if not the whole column.
+    pub prefix: Option<u32>,
     /// How its values are copied.
     pub class: ValueClass,
     /// The type by which literals are converted; `None` if only a server can convert them.
@@ -35,17 +40,47 @@ pub struct KeyPart {
 }
 
 impl KeyPart {
-    pub(super) fn of(column: &Column) -> Option<Self> {
+    pub(super) fn of(definition: &TableDefinition, part: IndexedColumn<'_>) -> Option<Self> {
+        let column = definition.column(part.name)?;
         Some(Self {
-            class: ValueClass::of(column)?,
+            prefix: part.prefix,
+            class: ValueClass::of(&part.as_entry(definition)?)?,
             kind: literal_type(column),
             column: column.clone(),
         })
     }
 
+    /// The SQL expression for what the key has of the column. `alias` is empty, or ends with a dot.
+    pub(super) fn indexed(&self, alias: &str) -> String {
+        let name = format!("{alias}{}", quote_name(&self.column.name));
+        match self.prefix {
+            None => name,
+            Some(length) if self.column.base_type() == "char" => {
+                format!("RTRIM(LEFT({name}, {length}))")
+            }
+            Some(length) => format!("LEFT({name}, {length})"),
+        }
+    }
+
+    /// Cuts a value of the column down to what the key has of it.
+    pub(crate) fn truncate(&self, value: &mut StoredValue) {
+        if let Some(length) = self.prefix.map(|length| length as usize) {
+            let end = match std::str::from_utf8(value) {
+                Ok(text) if self.class == ValueClass::Text => {
+                    text.chars().take(length).map(char::len_utf8).sum()
+                }
+                _ => length,
+            };
+            value.truncate(end);
+        }
+        while self.column.base_type() == "char" && value.ends_with(b" ") {
+            value.pop();
+        }
+    }
+
     /// The SQL expression that reads the column as a [`StoredValue`]. `alias` is empty, or ends with a dot.
     pub(super) fn expression(&self, alias: &str) -> String {
-        let name = format!("{alias}{}", quote_name(&self.column.name));
+        let name = self.indexed(alias);
         let utf8 = format!("CONVERT({name} USING utf8mb4)");
         let text = match self.class {
             ValueClass::Bytes => return name,
@@ -125,6 +160,10 @@ fn literal_type(column: &Column) -> Option<KeyType> {
         "binary" => KeyType::Binary { len: parts.first? },
         "uuid" => KeyType::Uuid,
         "char" | "varchar" if !is_odd => text(parts.first?),
+        "text" | "mediumtext" | "longtext" if !is_odd => text(LARGE_LITERAL_MAX),
+        "blob" | "mediumblob" | "longblob" => KeyType::Bytes {
+            len: LARGE_LITERAL_MAX,
+        },
         "enum" => text(u32::MAX),
         _ => return None,
     })

@@ -1,7 +1,6 @@
 //! Identifies rows by their key values for a follow-up statement. The server that reads a row also formats
 //! the literals, so they compare equal to the stored values.
 
-use crate::analyze::instance::primary_key;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
 
@@ -45,7 +44,7 @@ impl KeyLiterals {
 
     /// The literals of a table's primary key; `None` if it has no usable one.
     pub(crate) fn of_primary_key(alias: &str, definition: &TableDefinition) -> Option<Self> {
-        let primary = primary_key(definition)?;
+        let primary = definition.whole_primary_key()?;
         let columns = primary.columns.iter().map(|c| definition.column(c));
         Self::of(alias, &columns.collect::<Option<Vec<_>>>()?)
     }

@@ -173,7 +173,11 @@ fn keeps_unique_keys(block: &Block<'_>, table: &Table) -> bool {
     };
     let definition = &table.definition;
     let changed = changed_columns(update);
-    let mut columns = definition.unique_keys.iter().flat_map(|key| &key.columns);
+    let mut columns = definition
+        .unique_keys
+        .iter()
+        .flat_map(|key| key.parts())
+        .map(|part| part.name);
     definition.triggers.is_empty()
         && columns.all(|name| {
             !changed.iter().any(|column| column.is_name(name))

@@ -24,6 +24,8 @@ pub enum Local {
     Comment,
     /// FLUSH of something that is always up to date. It causes an implicit commit, as on a server.
     Flush,
+    /// FLUSH TABLES WITH READ LOCK.
+    ReadLock,
     /// Transaction control, applied to all branches.
     Transaction(Transaction),
     /// SET of session and user variables.
@@ -88,6 +90,7 @@ impl Local {
     pub fn describe(&self) -> String {
         match self {
             Local::Comment => "nothing; the statement has only comments".into(),
+            Local::ReadLock => "hold the writes of all proxies, if the change stream is on".into(),
             Local::Flush => "commit implicitly; there is nothing to flush".into(),
             Local::Transaction(statement) => describe_transaction(statement),
             Local::Set(list) => format!("set {} for the session", assigned(list)),
@@ -210,6 +213,7 @@ fn assigned(list: &[Assignment]) -> String {
 pub(crate) fn of(statement: &Statement) -> Plan {
     match statement {
         Statement::Empty => plan(Local::Comment),
+        Statement::ReadLock => plan(Local::ReadLock),
         Statement::Flush => plan(Local::Flush),
         Statement::Transaction(t) if *t == Transaction::Xa => Plan::Refuse(AdminError::Xa.into()),
         Statement::Transaction(t) => plan(Local::Transaction(t.clone())),

@@ -96,6 +96,18 @@ impl Planner<'_> {
         }
     }
 
+    /// True if the statement at token `at` is `SET TRANSACTION`, or `SET SESSION` without the variables for
+    /// which `is_reverted` holds. MariaDB's JDBC driver puts its timeout before these too.
+    fn sets_other_variable(self, at: usize, is_reverted: impl Fn(&str) -> bool) -> bool {
+        let mut inner = self.cursor().at(at);
+        let rest = self.tokens.iter().skip(at + 1);
+        let mut names = rest.filter_map(|t| name_of(self.text, *t));
+        inner.eat("SET")
+            && inner.is_any(&["SESSION", "TRANSACTION"])
+            && !self.tokens.iter().any(|t| t.kind == TokenKind::SysVar)
+            && !names.any(|name| is_reverted(&name))
+    }
+
     /// Checks the variable list of SET STATEMENT ... FOR. The inner statement starts at token `at`.
     fn check_head(self, at: usize) -> Result<(), Refusal> {
         let head = self.tokens.get(..at).unwrap_or(self.tokens);
@@ -119,7 +131,8 @@ impl Planner<'_> {
             "MariaDB servers"
         } else if head.iter().any(|t| t.kind == TokenKind::Param) || has_effects {
             "variables with constant values"
-        } else if SESSION_STATEMENTS.into_iter().any(begins) {
+        } else if SESSION_STATEMENTS.into_iter().any(begins) && !self.sets_other_variable(at, sets)
+        {
             "statements other than SET, USE and EXECUTE"
         } else {
             return Ok(());

@@ -72,18 +72,21 @@ impl Planner<'_> {
                 let what = what.to_string();
                 Err(AdminError::ServerState { what }.into())
             }
-            Show::AnyShard if self.shows_session_variables() => {
+            Show::AnyShard if self.shows_own_variables() => {
                 Ok(Plan::Variables(self.default_shard()?))
             }
             _ => self.ask(self.default_shard()?),
         }
     }
 
-    /// True for SHOW SESSION VARIABLES whose condition needs no other session state.
-    fn shows_session_variables(self) -> bool {
+    /// True for SHOW VARIABLES with values of the proxy, if its condition needs no other session state.
+    fn shows_own_variables(self) -> bool {
         let mut c = self.cursor();
         c.next();
         c.eat_one(&["SESSION", "LOCAL"]);
+        if self.ctx.catalog.stream.is_some() {
+            c.eat("GLOBAL");
+        }
         let t = self.flags;
         let needs_more =
             t.uses_session_values() || t.last_insert_id || t.named_locks || t.reads_user_variables;

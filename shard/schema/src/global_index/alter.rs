@@ -3,7 +3,7 @@
 use super::obstacles::check_key;
 use crate::{column, key};
 use catalog::column_type::TypeParts;
-use catalog::definition::{Action, ForeignKey, UniqueKey};
+use catalog::definition::{Action, ForeignKey, IndexedColumn, UniqueKey};
 use catalog::global_index::{IndexState, Uniqueness};
 use catalog::{Catalog, SameName, Table, TableDefinition, TableName};
 use errors::RuleObstacle;
@@ -35,12 +35,12 @@ pub struct Alteration<'a> {
 }
 
 impl Alteration<'_> {
-    /// Returns true if the statement may change the type or collation of a key column. Index entries
+    /// Returns true if the statement may redefine a key column, or one of its base columns. Index entries
     /// could then be truncated or compare differently from their rows, and distinct values become equal.
     pub fn outdates(&self, table: &Table, columns: &[String]) -> bool {
         let redefines = self.has_word("MODIFY") || self.has_word("CHANGE");
         let converts = self.actions.contains(&AlterAction::Converted);
-        let mut columns = columns.iter().filter_map(|c| table.definition.column(c));
+        let mut columns = table.definition.with_base_columns(columns).into_iter();
         columns.any(|c| {
             // The index proves these ids unique until the sequence replaces it.
             let is_id = self.makes_id(&c.name) && TypeParts::of(c).integer_bounds().is_some();
@@ -64,6 +64,13 @@ impl Alteration<'_> {
         keys.iter_mut()
             .flat_map(|key| &mut key.columns)
             .for_each(rename);
+        for part in keys.iter_mut().flat_map(|key| &mut key.partial) {
+            if let Some(length) = IndexedColumn::of_partial(part).map(|column| column.name.len()) {
+                let suffix = part.split_off(length);
+                rename(part);
+                part.push_str(&suffix);
+            }
+        }
         Arc::make_mut(&mut table.options)
             .columns_mut()
             .for_each(rename);
@@ -78,10 +85,10 @@ impl Alteration<'_> {
             actions.any(|a| matches!(a, AlterAction::Renamed { name, .. } if name.is_name(column)))
         };
         for index in &mut Arc::make_mut(&mut altered.options).global_indexes {
-            if index
-                .columns
+            let inputs = altered.definition.with_base_columns(&index.columns);
+            if inputs
                 .iter()
-                .any(|c| self.names(c) || is_new_name(c))
+                .any(|c| self.names(&c.name) || is_new_name(&c.name))
             {
                 index.state = IndexState::Building;
             }
@@ -96,8 +103,12 @@ impl Alteration<'_> {
         new.incomplete_keys().any(|key| {
             let same = known
                 .iter()
-                .find(|(_, renamed)| renamed.columns == key.columns);
-            same.is_none_or(|(before, _)| self.outdates(old, &before.columns))
+                .find(|(_, renamed)| renamed.parts().eq(key.parts()));
+            same.is_none_or(|(before, _)| {
+                let inputs = old.definition.generation_inputs(before);
+                self.outdates(old, &before.part_names())
+                    || inputs != new.definition.generation_inputs(key)
+            })
         })
     }
 
@@ -120,7 +131,9 @@ impl Alteration<'_> {
         );
         for action in self.actions {
             match action {
-                AlterAction::UniqueKey(columns) => new.unique_keys.push(new_key(columns)),
+                AlterAction::UniqueKey(columns) if !columns.is_empty() => {
+                    new.unique_keys.push(new_key(columns))
+                }
                 AlterAction::ForeignKey(key) if key.on_update == ReferenceAction::Cascade => {
                     let database = key.table.database.as_ref().unwrap_or(&table.name.database);
                     new.foreign_keys.push(ForeignKey {
@@ -171,20 +184,10 @@ impl Alteration<'_> {
 
 /// A key that a statement adds, given the columns that it indexes in full.
 fn new_key(columns: &[String]) -> UniqueKey {
-    let partial = columns
-        .is_empty()
-        .then(|| "a prefix or an expression".to_string());
     UniqueKey {
-        name: format!(
-            "({})",
-            if columns.is_empty() {
-                "...".into()
-            } else {
-                columns.join(", ")
-            }
-        ),
+        name: format!("({})", columns.join(", ")),
         columns: columns.to_vec(),
-        partial: Vec::from_iter(partial),
+        partial: Vec::new(),
     }
 }
 

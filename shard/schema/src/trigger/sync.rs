@@ -28,6 +28,7 @@ pub async fn sync_triggers(
     for name in &existing {
         let name = quote_name(name);
         let sql = format!("DROP TRIGGER IF EXISTS /* {note} */ {database}.{name}");
+        conn.reload_triggers(table).await?;
         conn.run(&sql).await?;
     }
     let with_text = wanted

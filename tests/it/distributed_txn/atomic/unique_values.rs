@@ -4,9 +4,9 @@
 use super::testbed::log_in;
 use super::{FaultAction, FaultRule, Testbed, rounds};
 use crate::harness::cluster::{connect, connect_as, error_of};
+use crate::harness::signal::signal;
 use crate::harness::tier::by_tier;
 use crate::harness::wait::eventually;
-use crate::operation::peers::signal;
 use crate::operation::shardctl::{ctl_ok, json};
 use crate::query::global_keys::check_emails;
 use crate::query::random::Rng;
@@ -217,6 +217,41 @@ async fn id_of_a_provisionally_deleted_row_is_not_free() {
         [second]
     );
     drop(survivor);
+    bed.cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_of_racing_writers_gets_a_prefix_or_a_generated_value() {
+    let mut bed = Testbed::without_relays("unique-parts", "compensating", 2, &[]).await;
+    let table = "CREATE TABLE page (id INT PRIMARY KEY, url TEXT, n INT, tens INT AS (n DIV 10) VIRTUAL, \
+                 UNIQUE (url(3)), UNIQUE (tens)) SHARD BY HASH (id)";
+    bed.set_up(&[table.to_string()]).await;
+    let proxies = [bed.proxy(), bed.proxy()];
+    let write = async |writer: usize| {
+        let mut c = log_in(proxies[writer % 2].port).await.unwrap();
+        let mut inserted = 0u32;
+        for value in 10..30 {
+            let keys = match value % 2 {
+                0 => format!("'{value}\\t{writer}', NULL"),
+                _ => format!("NULL, {value}{writer}"),
+            };
+            let sql = format!("INSERT INTO page (id, url, n) VALUES ({value}{writer}, {keys})");
+            eventually("the race is decided", async || {
+                match c.query_drop(&sql).await {
+                    Ok(()) => {
+                        inserted += 1;
+                        true
+                    }
+                    Err(error) => matches!(error, mysql_async::Error::Server(e) if e.code == 1062),
+                }
+            })
+            .await;
+        }
+        inserted
+    };
+    let inserted: [u32; 4] = tokio::join!(write(0), write(1), write(4), write(5)).into();
+    assert_eq!(inserted.iter().sum::<u32>(), 20);
+    drop(proxies);
     bed.cluster.stop();
 }
 

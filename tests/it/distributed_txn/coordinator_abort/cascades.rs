@@ -104,6 +104,26 @@ async fn delete_is_refused_if_its_cascade_could_not_be_undone() {
 }
 
 #[tokio::test]
+async fn row_that_references_only_itself_is_deleted_and_undone() {
+    let tables = ["tree (id VARCHAR(9) PRIMARY KEY, root VARCHAR(9), \
+         FOREIGN KEY (root) REFERENCES tree (id) ON DELETE CASCADE ON UPDATE CASCADE)"];
+    let rows = ["INSERT INTO tree VALUES ('a', 'a'), ('b', 'b'), ('c', 'b')"];
+    let ([mut a, _, mut second], _alone) = fixture_with(&tables, &rows).await;
+    let before = contents(&mut second).await;
+    run(&mut a, &BEGIN_S1).await;
+    let with_child = "DELETE FROM tree WHERE id = 'b'";
+    assert_eq!(error_of(&mut a, with_child).await.0, 1235);
+    let changes = [
+        "DELETE FROM tree WHERE id = 'a'",
+        "INSERT INTO tree VALUES ('d', 'd'), ('e', 'd')",
+    ];
+    run(&mut a, &changes).await;
+    let (error, _) = abort_commit(&mut a, async {}).await;
+    assert_eq!(error.0, 1213, "{error:?}");
+    assert_eq!(contents(&mut second).await, before);
+}
+
+#[tokio::test]
 async fn ancestors_of_in_doubt_row_cannot_be_deleted() {
     let cases = [
         (

@@ -339,7 +339,7 @@ impl Scenario<'_> {
 
     async fn switch_over_past_blocked_replica(&mut self) -> Duration {
         let _blocker = self.block_applier(1).await;
-        self.until_reported("check its load").await;
+        self.until_reported("which delays a failover").await;
         let time = self.switch_over().await;
         assert_eq!(self.primary().await, self.members[2]);
         time
@@ -369,7 +369,7 @@ impl Scenario<'_> {
             }
         });
         self.cluster
-            .until_output(&["instance", "list"], "check its load")
+            .until_output(&["instance", "list"], "which delays a failover")
             .await;
         drop(blockers);
         let time = self.switch_over().await;

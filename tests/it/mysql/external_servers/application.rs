@@ -1,6 +1,6 @@
 //! The data that an external server holds before it is added, and the clients that keep writing to it.
 
-use crate::harness::cluster::connect;
+use crate::harness::cluster::connect_as;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
 use std::collections::BTreeMap;
@@ -112,13 +112,13 @@ pub(super) struct Writers {
 }
 
 impl Writers {
-    pub(super) async fn start(port: u16) -> Writers {
+    pub(super) async fn start(port: u16, user: &str, password: &str) -> Writers {
         let stop = Arc::<AtomicBool>::default();
         let done = Arc::<AtomicU32>::default();
         let mut tasks = Vec::new();
         for n in 1..=2 {
             tasks.push(tokio::spawn(write(
-                connect(port).await,
+                connect_as(port, user, password).await,
                 n * WRITTEN_FROM,
                 stop.clone(),
                 done.clone(),

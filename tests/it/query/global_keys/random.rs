@@ -5,11 +5,12 @@ use crate::query::random::{Rng, Tally};
 use crate::schema_change::stored_objects::run;
 use mysql_async::{Conn, Params, Value};
 
-/// The tables, whose emails start with their names.
-pub const TABLES: [&str; 4] = ["a", "b", "c", "d"];
+/// The tables, whose emails start with their names. The last one indexes only a prefix of them.
+pub const TABLES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-/// Sharded by the primary key; a global primary key; explicit ids; and generated ids, which are not compared.
-const DEFINITIONS: [&str; 4] = [
+/// Sharded by the primary key; a global primary key; explicit ids; generated ids, which are not compared; a
+/// generated column; and a prefix.
+const DEFINITIONS: [&str; 6] = [
     "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT, UNIQUE (k, v)) \
      COMMENT 'shard by hash(id)'",
     "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) \
@@ -17,6 +18,10 @@ const DEFINITIONS: [&str; 4] = [
     "(id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) \
      COMMENT 'shard by hash(k)'",
     "(id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT) \
+     COMMENT 'shard by hash(id)'",
+    "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9) UNIQUE, v INT, \
+     live INT AS (IF(v > 6, 1, NULL)) VIRTUAL, UNIQUE (k, live)) COMMENT 'shard by hash(id)'",
+    "(id INT PRIMARY KEY, k INT NOT NULL, email VARCHAR(9), v INT, UNIQUE (email(3))) \
      COMMENT 'shard by hash(id)'",
 ];
 
@@ -47,7 +52,7 @@ impl Generator {
             "{}{spelling}{}{}",
             self.table,
             self.rng.below(30),
-            self.rng.pick(&["", "", " "])
+            self.rng.pick(&["", "", "", " ", "\t"])
         );
         let param = self.param(email);
         if self.rng.chance(8) {

@@ -15,7 +15,7 @@ fn took(backup: &BackupView) -> String {
         .point_ms
         .saturating_sub(backup.started_ms)
         .div_ceil(1_000);
-    format_duration(Duration::from_secs(seconds)).to_string()
+    stats::formatting::span(seconds)
 }
 
 pub(super) fn describe(schedule: &BackupSchedule) -> String {
@@ -30,7 +30,11 @@ pub(super) fn describe(schedule: &BackupSchedule) -> String {
         window => format!(" ({window} UTC)"),
     };
     let method = schedule.options.method.name();
-    format!("a {method} backup every {every}{between}, {points}, kept for {keep}")
+    let rate = match schedule.options.bytes_per_second {
+        0 => String::new(),
+        bytes => format!(" at up to {}/s", size(bytes)),
+    };
+    format!("a {method} backup every {every}{between}{rate}, {points}, kept for {keep}")
 }
 
 pub(super) fn list(format: Format, overview: &BackupOverview) -> CliResult {

@@ -3,12 +3,15 @@
 use crate::CliResult;
 use crate::cli::Format;
 use crate::client::Client;
-use crate::output::{json, table};
+use crate::output::{json, printable, table};
 use admin_types::reshard::{ReshardAdvice, ShardShare};
+use admin_types::statistics::HotKeyList;
 
 /// Prints each shard's share of every table group, and the command that would balance the group.
 pub(super) async fn show(client: &Client) -> CliResult {
     let all: Vec<ReshardAdvice> = client.get("/v1/reshards/advice").await?;
+    let keys: HotKeyList = client.get("/v1/history/keys?from=now-1m").await?;
+    crate::output::warn_incomplete(&keys.unreachable, &None);
     if client.format == Format::Json {
         return json(&all);
     }
@@ -53,6 +56,12 @@ pub(super) async fn show(client: &Client) -> CliResult {
         let one = advice.tables.split(", ").next().unwrap_or_default();
         if !advice.moves.is_empty() {
             println!("  shardctl reshard start --spread {one} --by-load --auto");
+        }
+        for key in &advice.hot_keys {
+            println!("  {}\n    {}", printable(&key.to_string()), key.advice);
+            if let Some(command) = &key.command {
+                println!("    {}", printable(command));
+            }
         }
         if advice.is_uneven_in_size {
             println!(

@@ -43,7 +43,7 @@ pub(crate) struct AddArgs {
     /// Add the server even if a check reports a critical finding.
     #[arg(long)]
     force: bool,
-    /// Add an external server: a MySQL server in a MariaDB cluster, or the reverse. Tables can be moved
+    /// Add an external server: a MySQL or MariaDB server outside the cluster. Tables can be moved
     /// from and to it, but are not served while they are on it.
     #[arg(long)]
     external: bool,

@@ -12,6 +12,9 @@ shardwright_shard_port: 3306
 shardwright_proxy_config: {}
 shardwright_ready_timeout_s: 120
 
-shardwright_install_mariadb: true
-shardwright_mariadb_config: {}
+shardwright_backup: {}
+
+shardwright_server: mariadb
+shardwright_install_server: true
+shardwright_server_config: {}
 shardwright_shard_ca: ""

@@ -16,7 +16,15 @@ BINARY = "/usr/bin/shardwright"
 CONFIG = "/etc/shardwright"
 SYSTEM_DATABASES = {"mysql", "performance_schema", "sys", "test", "lost+found"}
 # A proxy reloads its own certificate, but must be restarted for these.
-PROXY_FILES = ["proxy.toml", "admin.token", "cluster.token", "manager.password", "shard-ca.pem"]
+PROXY_FILES = [
+    "proxy.toml",
+    "admin.token",
+    "cluster.token",
+    "manager.password",
+    "shard-ca.pem",
+    "backup.env",
+    "/etc/systemd/system/shardwright-proxy.service.d/shardwright-backup.conf",
+]
 
 
 def compatibility(module, program):
@@ -28,18 +36,19 @@ def service(module, name, port, files):
     """`outdated` means that the binary or one of `files` has changed since the process started."""
     unit = f"shardwright-{name}"
     pid = module.run_command(["systemctl", "show", "--property=MainPID", "--value", unit])[1].strip()
+    paths = [os.path.join(CONFIG, file) for file in files]
     program = f"/proc/{pid}/exe"
     try:
         is_replaced = os.readlink(program) != BINARY
         # systemd creates this directory at each start.
         started = os.path.getmtime(f"/run/{unit}")
     except OSError:
-        return {"ready": False, "outdated": True, "build": None}
-    paths = [f"{CONFIG}/{file}" for file in files]
+        return {"ready": False, "outdated": True, "build": None, "files": paths}
     return {
         "ready": why_not_ready(f"https://127.0.0.1:{port}/readyz") is None,
         "outdated": is_replaced or any(os.path.getmtime(p) > started for p in paths if os.path.exists(p)),
         "build": compatibility(module, program),
+        "files": paths,
     }
 
 
@@ -52,17 +61,24 @@ def node_identity():
     return found and "=".join(found.groups())
 
 
+def installed_server():
+    # MariaDB also has a program named mysqld.
+    return next((name for name in ["mariadb", "mysql"] if os.path.exists(f"/usr/sbin/{name}d")), None)
+
+
 def main():
     module = AnsibleModule(
         argument_spec={
             "metadata_port": {"type": "int", "required": True},
             "admin_port": {"type": "int", "required": True},
-            "mariadb_marker": {"required": True},
-        }
+            "server_marker": {"required": True},
+        },
+        supports_check_mode=True,
     )
     status = module.run_command(["sh", "-c", "dpkg-query --show --showformat='${Status}' shardwright"])[1]
     is_installed = status.endswith(" installed")
-    databases = {os.path.basename(os.path.dirname(p)) for p in glob.glob("/var/lib/mysql/*/")}
+    # The names of MySQL's internal directories start with #.
+    databases = {os.path.basename(os.path.dirname(p)) for p in glob.glob("/var/lib/mysql/[!#]*/")}
     state = {
         "supported": bool(module.get_bin_path("dpkg")) and os.path.isdir("/run/systemd/system"),
         # Files that are missing have no checksum.
@@ -72,8 +88,8 @@ def main():
         "node": node_identity(),
         "meta": service(module, "meta", module.params["metadata_port"], ["cluster.token"]),
         "proxy": service(module, "proxy", module.params["admin_port"], PROXY_FILES),
-        "has_mariadb": os.path.exists("/usr/sbin/mariadbd"),
-        "is_prepared": os.path.exists(module.params["mariadb_marker"]),
+        "server": installed_server(),
+        "is_prepared": os.path.exists(module.params["server_marker"]),
         "databases": sorted(databases - SYSTEM_DATABASES),
     }
     module.exit_json(changed=False, host=state)

@@ -6,7 +6,8 @@
     group: shardwright
     mode: "0640"
     validate: shardwright proxy --config %s --check
+  register: _shardwright_proxy_file
 
 - name: Start or restart the proxy
   ansible.builtin.import_tasks: restart.yml
-  vars: {sw_service: proxy}
+  vars: {_shardwright_service: proxy}

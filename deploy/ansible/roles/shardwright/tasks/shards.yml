@@ -1,20 +1,20 @@
 - name: List the instances
-  ansible.builtin.command: shardctl --output json instance list
-  environment: "{{ sw_shardctl_environment }}"
-  register: sw_instances
-  changed_when: false
+  ansible.builtin.import_tasks: list_instances.yml
 
 - name: Add the servers that the catalog lacks
-  ansible.builtin.include_tasks: server.yml
-  loop: "{{ sw_servers }}"
+  ansible.builtin.include_tasks: add_instance.yml
+  loop: "{{ _shardwright_servers }}"
   # A server that the catalog has in another shard is refused by shardctl, with the reason.
-  when: sw_host ~ ':' ~ sw_port not in sw_known
+  when: _shardwright_host ~ ':' ~ _shardwright_port not in _shardwright_known
   vars:
-    sw_host: "{{ hostvars[item].sw_address }}"
-    sw_port: "{{ hostvars[item].sw_shard_port }}"
-    sw_shard: "{{ hostvars[item].shardwright_shard }}"
-    sw_known: >-
-      {{ sw_instances.stdout | from_json | selectattr('shard', '==', sw_shard | string)
+    _shardwright_host: "{{ hostvars[item]._shardwright_address }}"
+    _shardwright_port: "{{ hostvars[item]._shardwright_shard_port }}"
+    _shardwright_shard: "{{ hostvars[item].shardwright_shard }}"
+    _shardwright_zone: "{{ hostvars[item].shardwright_zone | default('') }}"
+    _shardwright_known: >-
+      {{ _shardwright_instances | selectattr('shard', '==', _shardwright_shard | string)
          | map(attribute='address') | list }}
-    sw_names: "{{ sw_servers | map('extract', hostvars, 'shardwright_shard') | list }}"
-    sw_is_new_shard: "{{ not sw_known and item == sw_servers[sw_names.index(sw_shard)] }}"
+    _shardwright_names: "{{ _shardwright_servers | map('extract', hostvars, 'shardwright_shard') | list }}"
+    _shardwright_is_new_shard: >-
+      {{ not _shardwright_known
+         and item == _shardwright_servers[_shardwright_names.index(_shardwright_shard)] }}

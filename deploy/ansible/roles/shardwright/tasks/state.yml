@@ -2,5 +2,5 @@
   shardwright_state:
     metadata_port: "{{ shardwright_metadata_port }}"
     admin_port: "{{ shardwright_admin_port }}"
-    mariadb_marker: "{{ sw_mariadb_marker }}"
-  register: sw_state
+    server_marker: "{{ _shardwright_server_marker }}"
+  register: _shardwright_state

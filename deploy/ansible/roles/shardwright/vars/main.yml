@@ -1,28 +1,45 @@
 # Derived from the inventory; not meant to be set.
-sw_nodes: "{{ groups.metadata | default([]) }}"
-sw_proxies: "{{ groups.proxies | default([]) }}"
-sw_servers: "{{ groups.shards | default([]) }}"
-sw_has_package: "{{ inventory_hostname in sw_nodes + sw_proxies }}"
-sw_has_mariadb: "{{ inventory_hostname in sw_servers and shardwright_install_mariadb | bool }}"
+_shardwright_nodes: "{{ groups.metadata | default([]) }}"
+_shardwright_proxies: "{{ groups.proxies | default([]) }}"
+_shardwright_servers: "{{ groups.shards | default([]) }}"
+_shardwright_has_package: "{{ inventory_hostname in _shardwright_nodes + _shardwright_proxies }}"
+_shardwright_has_server: >-
+  {{ inventory_hostname in _shardwright_servers and shardwright_install_server | bool }}
 
-sw_secrets: "{{ shardwright_secrets | expanduser | realpath }}"
-sw_package: "{{ shardwright_package | expanduser | realpath }}"
-sw_local_bin: "{{ sw_secrets }}/.package/usr/bin"
-sw_mariadb_marker: /var/lib/mysql/shardwright-prepared
+_shardwright_secrets: "{{ shardwright_secrets | expanduser | realpath }}"
+# --check issues what is missing in a copy of the secrets.
+_shardwright_issued: "{{ _shardwright_secrets }}{{ '/.check' if ansible_check_mode else '' }}"
+_shardwright_package: "{{ shardwright_package | expanduser | realpath }}"
+_shardwright_local_bin: "{{ _shardwright_secrets }}/.package/usr/bin"
+_shardwright_server_marker: /var/lib/mysql/shardwright-prepared
 
-sw_shardctl_environment:
+# The package, the unit and the client are named after shardwright_server.
+_shardwright_flavors:
+  mariadb:
+    options_file: /etc/mysql/mariadb.conf.d/90-shardwright.cnf
+    reload_tls: FLUSH LOCAL SSL
+  mysql:
+    # The name sorts after the package's mysqld.cnf.
+    options_file: /etc/mysql/mysql.conf.d/shardwright.cnf
+    reload_tls: ALTER INSTANCE RELOAD TLS
+_shardwright_flavor: "{{ _shardwright_flavors[shardwright_server] }}"
+
+_shardwright_schedule_options: [every, between, keep, point_interval, method, max_rate]
+_shardwright_instances: "{{ _shardwright_listed.stdout | default('[]') | from_json }}"
+
+_shardwright_shardctl_environment:
   SHARDWRIGHT_ENDPOINT: >-
-    {{ sw_proxies | map('extract', hostvars, 'sw_address')
+    {{ _shardwright_proxies | map('extract', hostvars, '_shardwright_address')
        | map('regex_replace', '$', ':' ~ shardwright_admin_port) | join(',') }}
   SHARDWRIGHT_TOKEN_FILE: /etc/shardwright/admin.token
   SHARDWRIGHT_TLS_CA: /etc/shardwright/ca.pem
 
-sw_shard_account:
+_shardwright_shard_account:
   manager_user: shardwright_manager
   manager_password_file: /etc/shardwright/manager.password
   tls_ca: /etc/shardwright/{{ 'shard-ca.pem' if shardwright_shard_ca else 'ca.pem' }}
 
-sw_proxy_config:
+_shardwright_proxy_config:
   proxy:
     listen: 0.0.0.0:{{ shardwright_proxy_port }}
     tls_cert: /etc/shardwright/host.pem
@@ -34,7 +51,7 @@ sw_proxy_config:
     name: "{{ inventory_hostname }}"
   meta:
     endpoints: >-
-      {{ sw_nodes | map('extract', hostvars, 'sw_address')
+      {{ _shardwright_nodes | map('extract', hostvars, '_shardwright_address')
          | map('regex_replace', '$', ':' ~ shardwright_metadata_port) | sort }}
     token_file: /etc/shardwright/cluster.token
     tls_ca: /etc/shardwright/ca.pem
@@ -46,11 +63,11 @@ sw_proxy_config:
     file_bytes_max: 268435456
   peers:
     listen: 0.0.0.0:{{ shardwright_peer_port }}
-    advertise: "{{ sw_address }}:{{ shardwright_peer_port }}"
+    advertise: "{{ _shardwright_address }}:{{ shardwright_peer_port }}"
   admin:
     listen: 0.0.0.0:{{ shardwright_admin_port }}
     tls_cert: /etc/shardwright/host.pem
     tls_key: /etc/shardwright/host.key
     token_file: /etc/shardwright/admin.token
-    hosts: "{{ [sw_address, shardwright_load_balancer] | select | list }}"
-  new_shards: "{{ {'name': 'new', 'host': '-'} | combine(sw_shard_account) }}"
+    hosts: "{{ [_shardwright_address, shardwright_load_balancer] | select | list }}"
+  new_shards: "{{ {'name': 'new', 'host': '-'} | combine(_shardwright_shard_account) }}"

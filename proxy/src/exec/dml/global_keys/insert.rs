@@ -1,5 +1,6 @@
-//! INSERT ... VALUES whose values of global keys are known before it runs.
+//! INSERT ... VALUES whose values of global keys, or else primary keys, are known before it runs.
 
+use super::update_delete::read_after;
 use super::{KeyContext, SAVEPOINT, claim, duplicates};
 use crate::exec::Run;
 use crate::exec::transaction::atomic_statement::run_atomically;
@@ -9,8 +10,10 @@ use crate::exec::transaction::cross_shard_write::{
 use crate::session::diagnostics::Diagnostics;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
+use errors::WriteError;
 use router::plan::dml::insert::{DuplicateHandling, GlobalInsert};
 use router::plan::global_keys::KeyedRow;
+use std::collections::HashSet;
 use wire::reply::OkPacket;
 
 /// Writes the rows and their entries atomically. `write` sends each row to its own shard, and `step` builds
@@ -33,7 +36,12 @@ pub(crate) async fn execute(
             return Box::pin(in_steps(session, cx, global.handling, rows, step)).await;
         }
         let done = execute_step(session, write.clone()).await?;
-        claim(session, cx, &[], rows).await?;
+        if global.reads_back {
+            let stored = Box::pin(read_back(session, cx, rows)).await?;
+            claim(session, cx, &[], &stored).await?;
+        } else {
+            claim(session, cx, &[], rows).await?;
+        }
         Ok((write, done))
     })
     .await?;
@@ -43,6 +51,33 @@ pub(crate) async fn execute(
         done.ok.last_insert_id = last.map_or(0, |ok| ok.last_insert_id);
     }
     Ok((write, done))
+}
+
+/// Reads the keys of rows that have just been inserted.
+async fn read_back(
+    session: &mut Session,
+    cx: KeyContext<'_>,
+    rows: &[KeyedRow],
+) -> Result<Vec<KeyedRow>, ExecError> {
+    let id = |row: &KeyedRow| row.values.get(cx.keys.id_position()?).cloned();
+    let generated: HashSet<_> = rows
+        .iter()
+        .filter(|row| row.has_generated_id)
+        .map(id)
+        .collect();
+    let existing = rows.iter().map(|row| KeyedRow {
+        has_generated_id: false,
+        ..row.clone()
+    });
+    let mut stored = read_after(session, cx, &Vec::from_iter(existing)).await?;
+    if stored.len() != rows.len() {
+        let table = cx.keys.table.name.to_string();
+        return Err(WriteError::StagedRowsMissing { table }.into());
+    }
+    for row in &mut stored {
+        row.has_generated_id = generated.contains(&id(row));
+    }
+    Ok(stored)
 }
 
 async fn in_steps(

@@ -3,6 +3,7 @@
 use super::context::KeyContext;
 use super::entries;
 use super::search::{FoundRow, Search, SearchLock, SearchScope};
+use super::stream_order::follow_releases;
 use crate::session::{ExecError, Session};
 use catalog::ShardId;
 use router::plan::engine_limits::check_key_search;
@@ -76,6 +77,9 @@ pub(super) async fn find(
         open.retain(|n| has_no_owner(&owners, *n));
         let scope = full_scope(cx, &open, is_searched);
         owners.extend(search.run(session, scope).await?);
+        if !is_failing(&owners) && open.iter().any(|n| has_no_owner(&owners, *n)) {
+            Box::pin(follow_releases(session, cx)).await?;
+        }
     }
     if let Some(index) = key.index().filter(|_| !is_failing(&owners)) {
         let stale = contended.iter().filter(|n| has_no_owner(&owners, **n));

@@ -12,6 +12,7 @@ use errors::number::ER_LOCK_DEADLOCK;
 use errors::{AvailabilityError, TransactionError};
 use router::plan::global_keys::GlobalKeys;
 use shard::Settings;
+use shard::commands::stream_markers::EMPTY_WRITE;
 use shard::conn::{ServerResponse, TextRow};
 use std::rc::Rc;
 use wire::framer::Expect;
@@ -24,15 +25,36 @@ pub(super) async fn in_transaction(
     written: Option<&TableName>,
     statements: &[(ShardId, String)],
 ) -> Result<Vec<ServerResponse>, ExecError> {
+    run_on_branches(session, keys, written.map(std::slice::from_ref), statements).await
+}
+
+/// Makes the shards take part in the transaction's commit, as if it had changed rows there.
+pub(super) async fn enlist(
+    session: &mut Session,
+    keys: &GlobalKeys,
+    shards: &[ShardId],
+) -> Result<(), ExecError> {
+    let statements = Vec::from_iter(shards.iter().map(|shard| (*shard, EMPTY_WRITE.to_string())));
+    run_on_branches(session, keys, Some(&[]), &statements)
+        .await
+        .map(drop)
+}
+
+async fn run_on_branches(
+    session: &mut Session,
+    keys: &GlobalKeys,
+    written: Option<&[TableName]>,
+    statements: &[(ShardId, String)],
+) -> Result<Vec<ServerResponse>, ExecError> {
     if statements.is_empty() {
         return Ok(Vec::new());
     }
     let changes = WriteSet {
-        tables: written.map_or_else(Rc::default, |table| Rc::from([table.clone()])),
+        tables: written.map_or_else(Rc::default, Rc::from),
         has_unknown_tables: false,
         // No client reads an index table.
         bits: session.client.statement.write_set.get_mut().bits,
-        may_delete: written == Some(&keys.table.name),
+        may_delete: written.is_some_and(|tables| tables.contains(&keys.table.name)),
         locks_reads: true,
         ..WriteSet::default()
     };

@@ -10,6 +10,7 @@ use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::try_join_all;
 use router::plan::global_keys::{KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals};
+use schema::generated_columns::select_items;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use supervisor::Backoff;
@@ -161,7 +162,9 @@ impl Search<'_> {
     ) -> Result<Vec<RowPresence>, ExecError> {
         let conditions =
             self.statements(scope, |values| self.cx.keys.row_condition(self.key, values));
-        let table = &self.cx.keys.table.name;
+        let keys = self.cx.keys;
+        let table = &keys.table.name;
+        let generated = select_items(&keys.table.definition, &keys.column_names(self.key));
         let searched = if session.branches.locked().next().is_none() {
             PresenceScope::UndoLogAndTable
         } else {
@@ -171,7 +174,7 @@ impl Search<'_> {
         let each = each.map(|(shard, condition)| {
             session
                 .worker
-                .row_presence(*shard, table, condition, searched)
+                .row_presence(*shard, table, &generated, condition, searched)
         });
         Ok(session.cancellable(try_join_all(each)).await??)
     }

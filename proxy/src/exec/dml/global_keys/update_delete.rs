@@ -3,6 +3,7 @@
 
 use super::requests::malformed;
 use super::search::{Search, SearchLock, SearchScope};
+use super::stream_order::check_update;
 use super::{KeyContext, SAVEPOINT, VALUES_MAX, claim, entries, release};
 use crate::exec::Run;
 use crate::exec::backend::bound_statement::statement_key;
@@ -122,6 +123,7 @@ async fn execute(
         // A primary key has changed.
         return Err(untracked(change));
     }
+    check_update(cx, &old, &new)?;
     release(session, cx, &old, &new).await?;
     claim(session, cx, &old, &new).await?;
     Ok(done)
@@ -138,6 +140,7 @@ pub(in crate::exec::dml) async fn update_entries(
         return release(session, cx, old, &[]).await;
     }
     let new = read_after(session, cx, old).await?;
+    check_update(cx, old, &new)?;
     release(session, cx, old, &new).await?;
     claim(session, cx, old, &new).await
 }
@@ -193,7 +196,7 @@ async fn read_before(
 }
 
 /// Reads the rows again by their primary keys.
-async fn read_after(
+pub(super) async fn read_after(
     session: &mut Session,
     cx: KeyContext<'_>,
     old: &[KeyedRow],

@@ -116,10 +116,13 @@ pub(super) struct Writer<'s> {
 impl<'s> Writer<'s> {
     /// Creates a writer that uses the session's own connections.
     pub(super) fn new(
-        sources: Sources<'s>,
+        mut sources: Sources<'s>,
         statements: Vec<RowStatement>,
         options: Options<'s>,
     ) -> Self {
+        if options.counted.is_some() {
+            sources.replicate_writes();
+        }
         let sums = statements.iter().map(|_| Totals::default()).collect();
         Self {
             sources,

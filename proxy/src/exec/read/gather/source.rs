@@ -60,6 +60,8 @@ pub(in crate::exec) struct Sources<'s> {
     variables: UserVariables,
     /// Rows are modified, so the branches must commit atomically.
     writes: bool,
+    /// Every shard gets the same writes.
+    is_replicated: bool,
     /// Unqualified table names refer to the session's default database.
     uses_database: bool,
     /// The name of the isolation level variable, if reading outside the session's transaction.
@@ -134,6 +136,7 @@ impl<'s> Sources<'s> {
             leases: Vec::new(),
             variables: UserVariables::Unused,
             writes: false,
+            is_replicated: false,
             uses_database: false,
             isolation_variable: None,
         }
@@ -280,6 +283,12 @@ impl<'s> Sources<'s> {
         Ok(schema::with_backticks(create?))
     }
 
+    /// Declares that all further writes go to the copies of a reference table.
+    pub(in crate::exec) fn replicate_writes(&mut self) {
+        self.is_replicated = true;
+        self.branches.write_steps.begin_shared();
+    }
+
     /// True if the connections are those of the session's transaction.
     pub(in crate::exec) fn uses_session_conns(&self) -> bool {
         self.in_session
@@ -377,6 +386,7 @@ impl<'s> Sources<'s> {
         let client = self.client;
         let branches = &mut *self.branches;
         if self.writes {
+            branches.write_steps.shares_next = self.is_replicated;
             branches
                 .acquire(worker, client, shard, self.variables)
                 .await?

@@ -67,8 +67,14 @@ async fn undo_on(worker: &Worker, gid: Gid, shard: ShardId) -> Result<UndoOutcom
 }
 
 /// Queues the undo log of a committed transaction for purging.
-pub(super) fn release_undo_log(worker: &Worker, gid: Gid, branches: &mut [Branch]) {
-    for branch in branches.iter_mut().filter(|b| !b.undo_tables.is_empty()) {
+pub(super) fn release_undo_log(
+    worker: &Worker,
+    gid: Gid,
+    provisional: &[ShardId],
+    branches: &mut [Branch],
+) {
+    let has_records = |b: &&mut Branch| !b.undo_tables.is_empty() || provisional.contains(&b.shard);
+    for branch in branches.iter_mut().filter(has_records) {
         worker.shared.recovery.purge_queue.add(CommittedBranch {
             gid,
             shard: branch.shard,

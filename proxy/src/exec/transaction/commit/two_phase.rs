@@ -12,6 +12,7 @@ use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use shard::commands::stream_markers::CommitMarkers;
 use shard::{CallStep, Decision, ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,19 +27,19 @@ const COMMIT_RETRY: Duration = Duration::from_millis(10);
 
 /// The request that one round of the protocol sends to each of its branches.
 #[derive(Clone, Copy)]
-enum CommitRequest {
-    Prepare,
+enum CommitRequest<'m> {
+    Prepare(Option<&'m CommitMarkers>),
     Confirm,
-    Decide(Gid),
+    Decide(Gid, Option<&'m CommitMarkers>),
     Commit,
     RollBack,
 }
 
-impl CommitRequest {
+impl CommitRequest<'_> {
     fn step(self) -> CallStep {
         match self {
-            CommitRequest::Prepare | CommitRequest::Confirm => CallStep::Prepare,
-            CommitRequest::Decide(_) => CallStep::Decide,
+            CommitRequest::Prepare(_) | CommitRequest::Confirm => CallStep::Prepare,
+            CommitRequest::Decide(..) => CallStep::Decide,
             CommitRequest::Commit => CallStep::Commit,
             CommitRequest::RollBack => CallStep::RollBack,
         }
@@ -53,6 +54,8 @@ pub(super) async fn run(
 ) -> Result<bool, ExecError> {
     let (mut commit, step) = begin(gid.coordinator(), branches)?;
     let mut step = refuse_unless_member(&session.worker, &mut commit, step).await;
+    let markers = stream_markers(session, gid, branches);
+    let markers = markers.as_ref();
     let mut gate_permit = None;
     let mut ended: Option<ExecError> = None;
     let began = Instant::now();
@@ -63,9 +66,9 @@ pub(super) async fn run(
         }
         let (list, request) = match step {
             CommitStep::Done(verdict) => break verdict,
-            CommitStep::Prepare(list) => (list, CommitRequest::Prepare),
+            CommitStep::Prepare(list) => (list, CommitRequest::Prepare(markers)),
             CommitStep::Confirm(list) => (list, CommitRequest::Confirm),
-            CommitStep::Decide => (vec![gid.coordinator()], CommitRequest::Decide(gid)),
+            CommitStep::Decide => (vec![gid.coordinator()], CommitRequest::Decide(gid, markers)),
             CommitStep::CommitOnePhase(list) | CommitStep::Commit(list) => {
                 (list, CommitRequest::Commit)
             }
@@ -104,7 +107,7 @@ pub(super) async fn run(
         .calls
         .begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
-        compensation::release_undo_log(&session.worker, gid, branches);
+        compensation::release_undo_log(&session.worker, gid, commit.provisional(), branches);
     }
     let result = conclude(&session.worker, gid, verdict);
     match ended {
@@ -112,6 +115,20 @@ pub(super) async fn run(
         // The verdict stands, even if the statement was killed.
         _ => result.map(|()| is_complete),
     }
+}
+
+fn stream_markers(session: &Session, gid: Gid, branches: &[Branch]) -> Option<CommitMarkers> {
+    // A branch whose first write was never sent has no name, and logs nothing.
+    let participants = branches.iter().filter(|b| b.wrote && b.can_prepare());
+    session.worker.is_streaming().then(|| CommitMarkers {
+        gid: gid.to_string(),
+        participants: participants.map(|b| b.shard).collect(),
+        last_step: session
+            .branches
+            .write_steps
+            .last_unshared()
+            .unwrap_or(u32::MAX),
+    })
 }
 
 fn expedite_confirmations(branches: &mut [Branch], list: &[ShardId]) {
@@ -235,7 +252,7 @@ async fn run_round(
     session: &Session,
     branches: &mut [Branch],
     list: &[ShardId],
-    request: CommitRequest,
+    request: CommitRequest<'_>,
 ) -> (Vec<(ShardId, BranchResponse)>, Option<ExecError>) {
     session.client.statement.calls.begin_step(request.step());
     let mut received = BTreeMap::new();
@@ -244,7 +261,7 @@ async fn run_round(
     let io = &session.io;
     let info = &session.client.info;
     let waited = match request {
-        CommitRequest::Prepare | CommitRequest::Confirm => {
+        CommitRequest::Prepare(_) | CommitRequest::Confirm => {
             cancellable(worker, io, info, pending).await
         }
         // A decision cannot be revoked, so KILL QUERY does not interrupt the wait.
@@ -255,7 +272,7 @@ async fn run_round(
         .iter()
         .map(|shard| (*shard, received.remove(shard).unwrap_or_else(lost)))
         .collect();
-    if matches!(request, CommitRequest::Prepare | CommitRequest::Confirm) {
+    if matches!(request, CommitRequest::Prepare(_) | CommitRequest::Confirm) {
         distrust_replaced_primaries(&session.worker, branches, &mut responses);
     }
     (responses, waited.err())
@@ -282,7 +299,7 @@ fn distrust_replaced_primaries(
 async fn send_and_collect(
     branches: &mut [Branch],
     list: &[ShardId],
-    request: CommitRequest,
+    request: CommitRequest<'_>,
     responses: &mut BTreeMap<ShardId, BranchResponse>,
 ) {
     for shard in list {
@@ -319,29 +336,32 @@ async fn send_and_collect(
     }
 }
 
-async fn send(conn: &mut ServerConn, request: CommitRequest) -> Result<(), ShardError> {
+async fn send(conn: &mut ServerConn, request: CommitRequest<'_>) -> Result<(), ShardError> {
     match request {
-        CommitRequest::Prepare => conn.send_prepare().await,
+        CommitRequest::Prepare(markers) => conn.send_prepare(markers).await,
         CommitRequest::Confirm => conn.send_ping().await,
-        CommitRequest::Decide(gid) => conn.send_decision(&gid.to_string()).await,
+        CommitRequest::Decide(gid, markers) => conn.send_decision(&gid.to_string(), markers).await,
         CommitRequest::Commit => conn.send_commit().await,
         CommitRequest::RollBack => conn.send_rollback().await,
     }
 }
 
-async fn read_response(conn: &mut ServerConn, request: CommitRequest) -> BranchResponse {
+async fn read_response(conn: &mut ServerConn, request: CommitRequest<'_>) -> BranchResponse {
     let done = match request {
-        CommitRequest::Prepare => conn.prepared().await,
+        CommitRequest::Prepare(_) => conn.prepared().await,
         CommitRequest::Confirm => conn.pong().await,
         CommitRequest::RollBack => conn.rolled_back().await,
-        CommitRequest::Decide(_) | CommitRequest::Commit => match (conn.committed().await, request)
-        {
-            (Ok(Ok(())), _) => Ok(()),
-            // The decision was sent with the COMMIT and may have been recorded.
-            (Ok(Err(err)), CommitRequest::Decide(_)) => return BranchResponse::Lost(err.message),
-            (Ok(Err(err)), _) => return BranchResponse::Refused(err.message),
-            (Err(e), _) => Err(e),
-        },
+        CommitRequest::Decide(..) | CommitRequest::Commit => {
+            match (conn.committed().await, request) {
+                (Ok(Ok(())), _) => Ok(()),
+                // The decision was sent with the COMMIT and may have been recorded.
+                (Ok(Err(err)), CommitRequest::Decide(..)) => {
+                    return BranchResponse::Lost(err.message);
+                }
+                (Ok(Err(err)), _) => return BranchResponse::Refused(err.message),
+                (Err(e), _) => Err(e),
+            }
+        }
     };
     match done {
         Ok(()) => BranchResponse::Done,

@@ -5,6 +5,7 @@ use super::row_alias::column_given;
 use crate::Refusal;
 use crate::plan::Planner;
 use crate::plan::global_keys::{GlobalKeys, TrackedKey};
+use catalog::definition::Column;
 use catalog::{SameName, Table};
 use errors::{InsertError, WriteError};
 use sql::cursor::Cursor;
@@ -71,12 +72,27 @@ impl DuplicateHandling {
             return Ok(Self::Update(KeyAssignments::default()));
         };
         let table = &*keys.table;
-        let how = |at: &usize| {
-            let column = &keys.columns[*at].column;
+        let directly = |column: &Column| {
             if columns.iter().any(|c| c.is_name(&column.name)) {
                 assigned(planner, insert, table, &column.name, column.auto_increment)
             } else {
                 Assigned::Itself
+            }
+        };
+        let how = |at: &usize| {
+            let column = &keys.columns[*at].column;
+            let inputs = table
+                .definition
+                .with_base_columns(std::slice::from_ref(&column.name));
+            match column.generated {
+                Some(_)
+                    if inputs
+                        .iter()
+                        .any(|input| directly(input) != Assigned::Itself) =>
+                {
+                    Assigned::Other
+                }
+                _ => directly(column),
             }
         };
         let has = |key: &TrackedKey, kind| key.columns.iter().any(|at| how(at) == kind);
@@ -86,7 +102,9 @@ impl DuplicateHandling {
         let effects = KeyAssignments {
             sets_sharding_key: (0..width).any(|at| how(&at) != Assigned::Itself),
             sets_primary_key: keys.primary().is_some_and(changes),
-            changes_global_key: keys.global().any(changes),
+            changes_global_key: keys
+                .global()
+                .any(|key| changes(key) || !key.has_all_entries() && changes(keys.scan_key(key))),
             computes_global_key: keys.global().any(computes),
         };
         let is_found_again = !keys.has_untracked_key

@@ -50,8 +50,14 @@ impl StagingTable {
     /// The CREATE TEMPORARY TABLE text for the before images, following the table name.
     pub fn definition_of_before(&self, order: &ChangeOrder) -> String {
         let mut columns = Vec::from_iter(&self.target.columns);
-        // Generated columns may be sort keys too.
-        for (column, _) in &order.columns {
+        // Generated columns may be sort keys, or in global keys.
+        let indexed = Vec::from_iter(self.table.indexed_keys().flat_map(|key| key.part_names()));
+        for column in order
+            .columns
+            .iter()
+            .map(|(column, _)| column)
+            .chain(&indexed)
+        {
             if !columns.contains(&column) {
                 columns.push(column);
             }

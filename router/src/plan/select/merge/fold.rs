@@ -13,7 +13,6 @@ use crate::analyze::calls::Call;
 use crate::analyze::comparison::{Comparison, of_column};
 use crate::analyze::condition::source;
 use crate::analyze::expr_properties::ExprProperties;
-use crate::analyze::instance::primary_key;
 use crate::parse::value_source::ValueSource;
 use catalog::SameName;
 use catalog::definition::TableDefinition;
@@ -156,7 +155,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
 
     /// The row order by `columns`, then by the primary key.
     fn order_of_rows(&self, mut columns: Vec<(String, bool)>) -> Option<RowOrder> {
-        let primary = primary_key(self.only_table()?.1)?;
+        let primary = self.only_table()?.1.whole_primary_key()?;
         // GROUP_CONCAT inserts a row before those that it ties with.
         let is_descending = !columns.is_empty();
         for name in &primary.columns {

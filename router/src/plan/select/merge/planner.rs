@@ -10,7 +10,6 @@ use crate::analyze::calls::Call;
 use crate::analyze::column_origin::Origin;
 use crate::analyze::comparison::{Comparison, comparison, is_quiet, of_column};
 use crate::analyze::condition::source;
-use crate::analyze::instance::primary_key;
 use crate::parse::functions::BuiltIn;
 use catalog::definition::{Column, TableDefinition};
 use sql::ident::quote_name;
@@ -202,7 +201,7 @@ impl<'s, 'a> MergePlanner<'s, 'a> {
         };
         let instance = &self.a.instances[instance];
         let definition = &instance.table()?.definition;
-        let primary = primary_key(definition)?;
+        let primary = definition.whole_primary_key()?;
         let all = primary.columns.iter().map(|c| of_column(definition, c));
         if !all.into_iter().all(|by| by == Some(Comparison::Value)) {
             return None;

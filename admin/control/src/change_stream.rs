@@ -1,0 +1,4 @@
+//! Administers the change stream (docs/guides/change-stream.md).
+
+pub(crate) mod status;
+pub(crate) mod switch;

@@ -1,0 +1,136 @@
+//! `shardctl stream`: enables, shows and disables the change stream.
+
+use crate::cli::{ChangeOptions, Format, WaitOption};
+use crate::client::Client;
+use crate::output::{json, or_dash};
+use crate::{CliError, CliResult};
+use admin_types::command::AdminCommand;
+use admin_types::stream::{StreamOptions, StreamPhase, StreamView};
+use clap::Subcommand;
+use stats::formatting::{bytes, millis, span};
+use std::time::Duration;
+use supervisor::Backoff;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) const EXAMPLES: &str = "Examples:\n  shardctl stream enable\n  \
+    shardctl stream enable --shard s3 --keep 3d --keep-size 200GiB\n  shardctl stream status";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Start the stream, or change its retention. Accounts with REPLICATION SLAVE can then read all changes.
+    Enable {
+        /// Shard that stores the events [default: the first with a replica].
+        #[arg(long, value_name = "NAME")]
+        shard: Option<String>,
+        /// Delete older events [default: 7d].
+        #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        keep: Option<Duration>,
+        /// Delete the oldest events beyond this size [default: 10GiB].
+        #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+        keep_size: Option<u64>,
+        #[command(flatten)]
+        wait: WaitOption,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Show the stream's state, lag, positions and retention.
+    Status,
+    /// End the stream and delete its events.
+    Disable(ChangeOptions),
+}
+
+fn parse_size(text: &str) -> Result<u64, &'static str> {
+    let in_unit = |(unit, shift): (&str, u32)| {
+        let number: u64 = text.strip_suffix(unit)?.trim().parse().ok()?;
+        number.checked_mul(1 << shift)
+    };
+    let mut units = [("MiB", 20), ("GiB", 30), ("TiB", 40)].into_iter();
+    units
+        .find_map(in_unit)
+        .ok_or("expected a size such as 500MiB, 20GiB or 1TiB")
+}
+
+pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
+    match verb {
+        Verb::Enable {
+            shard,
+            keep,
+            keep_size,
+            wait,
+            options,
+        } => {
+            let command = AdminCommand::EnableStream(StreamOptions {
+                shard: shard.clone(),
+                keep_s: keep.map(|keep| keep.as_secs()),
+                keep_bytes: *keep_size,
+            });
+            client.execute(command, options, None).await?;
+            if wait.applies(options) {
+                client.say(&describe(&wait_for_start(client).await?));
+            }
+        }
+        Verb::Status => match client.get::<Option<StreamView>>("/v1/stream").await? {
+            view if client.format == Format::Json => return json(&view),
+            Some(view) => println!("{}", describe(&view)),
+            None => println!("The change stream is off; shardctl stream enable starts it."),
+        },
+        Verb::Disable(options) => {
+            let question =
+                "This deletes the change stream; its consumers will need a new snapshot.";
+            client
+                .execute(AdminCommand::DisableStream {}, options, Some(question))
+                .await?;
+        }
+    }
+    Ok(0)
+}
+
+async fn wait_for_start(client: &Client) -> Result<StreamView, CliError> {
+    let mut retries = Backoff::fixed(POLL_INTERVAL).within(START_TIMEOUT);
+    loop {
+        let view: Option<StreamView> = client.get("/v1/stream").await?;
+        let view = view.ok_or("the change stream was disabled meanwhile".to_string())?;
+        let outcome = match view.state {
+            StreamPhase::Running => return Ok(view),
+            StreamPhase::Starting if retries.wait().await => continue,
+            StreamPhase::Starting => {
+                "is still starting, and blocks DDL until it runs or is disabled"
+            }
+            StreamPhase::Stopped => "has stopped",
+        };
+        return Err(format!("the change stream {outcome}: {}", or_dash(&view.problem)).into());
+    }
+}
+
+fn describe(view: &StreamView) -> String {
+    let mut lines = vec![format!("state      {}", view.state.name())];
+    let mut add = |name: &str, value: &str| lines.push(format!("{name:<10} {value}"));
+    view.problem
+        .iter()
+        .for_each(|problem| add("problem", problem));
+    add("lag", &or_dash(&view.lag_ms.map(millis)));
+    add("producer", &or_dash(&view.producer));
+    add(
+        "server",
+        &format!("id {}, UUID {}", view.server_id, view.uuid),
+    );
+    add("storage", &format!("shard {}", view.shard));
+    add(
+        "limits",
+        &format!("{}, {}", span(view.keep_s), bytes(view.keep_bytes)),
+    );
+    if let Some(retained) = &view.retained {
+        add(
+            "retained",
+            &format!("{}, {}", span(retained.age_s), bytes(retained.bytes)),
+        );
+        add("oldest", &retained.oldest);
+        add(
+            "end",
+            format!("{} {}", retained.end, retained.gtids).trim_end(),
+        );
+    }
+    lines.join("\n")
+}

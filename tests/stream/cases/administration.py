@@ -1,0 +1,85 @@
+"""shardctl stream, retention, metrics and alerts."""
+import re
+import subprocess
+import urllib.request
+
+from large_cluster import TIMEOUT_S, query, wait_for
+from stream.case import disruptive
+
+
+def status(cluster):
+    return cluster.json("stream", "status")
+
+
+def gauge(cluster, name):
+    headers = {"Authorization": f"Bearer {cluster.token.read_text().strip()}"}
+    request = urllib.request.Request(f"http://{cluster.address('p1-admin')}/metrics", headers=headers)
+    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as page:
+        return float(re.search(rf"^shardwright_{name} (\S+)", page.read().decode(), re.MULTILINE)[1])
+
+
+def read_from(cluster, position):
+    file, offset = position.split(":")
+    command = [*cluster.tool("mysqlbinlog", "p1"), "--read-from-remote-server", f"--start-position={offset}"]
+    return subprocess.run([*command, file], capture_output=True, timeout=TIMEOUT_S)
+
+
+def check_status(cluster, client):
+    before = status(cluster)
+    assert before["state"] == "running" and before["producer"], before
+    assert query(client, "SELECT @@server_id") == ((before["server_id"],),)
+    wait_for("the metrics", lambda: gauge(cluster, "stream_up") == 1)
+    assert gauge(cluster, "stream_retained_bytes") > 0 and gauge(cluster, "stream_lag_seconds") >= 0
+    cluster.shardctl("stream", "disable", "--dry-run")
+    cluster.shardctl("stream", "enable", "--keep", "1s", "--dry-run")
+    for wrong in ("enable --keep 0s", "enable --shard s1", "enable --shard none"):
+        assert cluster.shardctl("stream", *wrong.split(), check=False).returncode == 1, wrong
+    cluster.shardctl("stream", "enable")
+    after = status(cluster)
+    assert all(after[key] == before[key] for key in ("uuid", "shard", "keep_s", "keep_bytes")), after
+
+
+@disruptive
+def check_retention(cluster, client):
+    query(client, "CREATE TABLE t (id INT PRIMARY KEY, v MEDIUMBLOB) SHARD BY HASH (id)")
+    for number in range(12):
+        query(client, f"INSERT INTO t VALUES ({number}, REPEAT(x'00ff27', 200000))")
+    query(client, "INSERT INTO t VALUES (100, '')")
+    cluster.replica.catch_up()
+    start = status(cluster)["retained"]["oldest"]
+    cluster.shardctl("stream", "enable", "--keep-size", "3MiB")
+    wait_for("the size limit", lambda: 2 << 20 < status(cluster)["retained"]["bytes"] < 4 << 20)
+    assert read_from(cluster, start).returncode != 0
+    assert read_from(cluster, status(cluster)["retained"]["oldest"]).returncode == 0
+    cluster.shardctl("stream", "enable", "--keep", "1s")
+    wait_for("the age limit", lambda: status(cluster)["retained"]["bytes"] < 1 << 20)
+    cluster.shardctl("stream", "enable", "--keep", "7d", "--keep-size", "10GiB")
+    # A consumer that had read everything can resume.
+    cluster.replica.follow("p1")
+    query(client, "INSERT INTO t VALUES (101, '')")
+
+
+@disruptive
+def check_incident_and_new_stream(cluster, client):
+    query(client, "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY SINGLE ON s0")
+    query(client, "INSERT INTO t VALUES (1)")
+    with cluster.server("s0") as server:
+        server.select_db(client.database)
+        for sql in ("ALTER TABLE t ADD v INT", "INSERT INTO t VALUES (2, 2)", "ALTER TABLE t DROP v"):
+            query(server, sql)
+        wait_for("the alert", lambda: "StreamStopped" in cluster.shardctl("alert", "list").stdout)
+        stopped = status(cluster)
+        assert stopped["state"] == "stopped" and client.database in stopped["problem"], stopped
+        wait_for("the metrics", lambda: gauge(cluster, "stream_up") == 0)
+        assert cluster.shardctl("stream", "enable", check=False).returncode == 1
+        cluster.shardctl("stream", "disable", "--yes")
+        assert not query(server, "SHOW TABLES FROM shardwright_sys LIKE 'stream_chunk'")
+        query(server, "SET GLOBAL binlog_row_image = MINIMAL")
+        assert cluster.shardctl("stream", "enable", check=False).returncode == 1
+        query(server, "SET GLOBAL binlog_row_image = FULL")
+    notes = cluster.json("stream", "enable", "--dry-run")["notes"]
+    assert any("standby" in note for note in notes), notes
+    assert status(cluster) is None
+    cluster.restart_stream()
+    assert status(cluster)["uuid"] != stopped["uuid"]
+    query(client, "INSERT INTO t VALUES (3)")

@@ -1,0 +1,74 @@
+//! The end of a primary's visible commits. With lossless semi-sync, a replica has acknowledged them.
+
+use crate::error::{ProducerError::Transient, Result};
+use shard::commands::stream_markers::StreamMarker;
+use shard::{BinlogPosition, GtidSet, ServerConn};
+use wire::binlog::{self, BinlogGtid, EventContent};
+
+const ROTATE_EVENT: u8 = 4;
+
+/// Valid for one dump. MariaDB's GTID variables include unacknowledged commits, so it needs file positions.
+#[derive(Default)]
+pub(crate) struct ReadLimit {
+    /// The position after the last event.
+    read: BinlogPosition,
+    mariadb_end: Option<BinlogPosition>,
+    mysql_end: GtidSet,
+}
+
+impl ReadLimit {
+    pub(crate) async fn poll(&mut self, conn: &mut ServerConn) -> Result<()> {
+        if !conn.version.contains("MariaDB") {
+            self.mysql_end = conn.logged_gtids().await?.parse()?;
+            return Ok(());
+        }
+        let rows = conn.rows_of("SHOW STATUS LIKE 'Binlog_snapshot_%'").await?;
+        let [_, file, _, offset] = &rows.concat()[..] else {
+            return Err(Transient("it reports no Binlog_snapshot_position".into()));
+        };
+        let end = BinlogPosition::new(file, offset.parse()?);
+        if end.file != self.read.file {
+            // A rotation moves the position before the file's last commit is acknowledged.
+            conn.write_stream_marker(StreamMarker::CatchUp).await?;
+        }
+        self.mariadb_end = Some(end);
+        Ok(())
+    }
+
+    /// Follows the dump by one event.
+    pub(crate) fn pass(&mut self, event: &[u8], checksummed: bool) -> Result<()> {
+        let mut header = wire::Reader::new(event);
+        header.u32("timestamp")?;
+        if header.u8("event type")? == ROTATE_EVENT
+            && let EventContent::Rotate { file, position } =
+                binlog::event(event, checksummed)?.content
+        {
+            self.read = BinlogPosition::new(&String::from_utf8_lossy(file), position);
+        } else if !binlog::is_heartbeat(event) {
+            header.u32("server id")?;
+            self.read.offset += u64::from(header.u32("event size")?);
+            // A dump skips events, but the headers have no room for the positions in a huge transaction.
+            let next = header.u32("next position")?;
+            if next != 0 && self.read.offset <= u64::from(u32::MAX) {
+                self.read.offset = next.into();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if the transaction that the last event has ended was visible at the last poll.
+    pub(crate) fn admits(&self, gtid: BinlogGtid) -> bool {
+        match &self.mariadb_end {
+            Some(end) => self.read <= *end,
+            None => self.mysql_end.has(gtid),
+        }
+    }
+
+    /// Returns true if the transaction after `read` will need another poll.
+    pub(crate) fn is_reached(&self, read: &GtidSet) -> bool {
+        match &self.mariadb_end {
+            Some(end) => self.read >= *end,
+            None => read.count() >= self.mysql_end.count(),
+        }
+    }
+}
