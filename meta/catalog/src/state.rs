@@ -12,7 +12,7 @@ use crate::model::{Catalog, TableId};
 use crate::replication::CopyProgress;
 use crate::reshard::ReshardProgress;
 use crate::sequence::{SequenceClaim, SequenceGrant, SequenceHolders};
-use crate::stream::{ChangeStreamState, StreamBarrier};
+use crate::stream::StreamBarrier;
 use crate::table_record::TableRecord;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -373,8 +373,7 @@ impl State {
         }
         let empty = std::mem::replace(self, state.clone());
         if let Some(stream) = &mut self.catalog.stream {
-            let reason = "the metadata was imported, and may lack later schema changes".to_string();
-            stream.state = ChangeStreamState::Stopped { reason };
+            stream.stop("the metadata was imported, and may lack later schema changes");
         }
         if empty.last_incarnation > 0 {
             self.incarnations = empty.incarnations;

@@ -153,6 +153,23 @@ def check_frozen_primaries(cluster, client):
 
 
 @disruptive
+def check_storage_failover_with_data_loss(cluster, client):
+    """Whether events were lost cannot be known, so the stream must stop."""
+    create_table(client)
+    wait_for("the replicas", lambda: all(instance["ready"] for instance in cluster.json("instance", "list")))
+    former = cluster.primary("s0")
+    cluster.shardctl("shard", "set", "s0", "--failover", "manual", "--yes")
+    cluster.kill(former)
+    failover = ("shard", "failover", "s0", "--accept-data-loss", "--yes")
+    wait_for("the failover", lambda: cluster.shardctl(*failover, check=False).returncode == 0)
+    cluster.start_server(former)
+    cluster.shardctl("shard", "set", "s0", "--failover", "auto", "--yes")
+    await_status(cluster, "lost events in a failover")
+    wait_for("the replica to stop", lambda: "lost events in a failover" in cluster.replica.error())
+    cluster.restart_stream()
+
+
+@disruptive
 def check_frozen_producer(cluster, client):
     create_table(client)
     former = cluster.producer()

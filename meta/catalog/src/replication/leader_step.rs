@@ -118,7 +118,15 @@ impl Catalog {
                     });
                 }
                 shard.replication.version += 1;
-                shard.apply_leader_step(step, epoch)
+                shard.apply_leader_step(step, epoch)?;
+                if let LeaderStep::Promote { .. } = step
+                    && let Some(change) = shard.replication.change
+                    && change.kind.accepts_data_loss()
+                {
+                    let shard = shard.id;
+                    self.stop_stream_stored_on(shard);
+                }
+                Ok(())
             }
             _ => invalid("another proxy has become the failover leader"),
         }

@@ -75,6 +75,12 @@ impl ChangeStream {
         }
     }
 
+    pub(crate) fn stop(&mut self, reason: &str) {
+        let reason = reason.to_string();
+        self.state = ChangeStreamState::Stopped { reason };
+        self.barriers.clear();
+    }
+
     pub(crate) fn lease(&self) -> JobLease {
         JobLease {
             id: self.job,

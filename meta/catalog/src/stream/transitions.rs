@@ -4,7 +4,7 @@ use super::barrier::{BarrierId, BarrierOutcome, StreamBarrier};
 use super::state::{ChangeStream, ChangeStreamState, NewStream, StreamRetention};
 use crate::command::{Command, Rejected};
 use crate::job::{JobId, StreamedDdl};
-use crate::model::Catalog;
+use crate::model::{Catalog, ShardId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -78,11 +78,7 @@ impl Catalog {
                 // Older markers may precede the first positions.
                 stream.barrier_floor = self.epoch;
             }
-            (StreamCommand::Stop { reason }, Some(stream)) => {
-                let reason = reason.clone();
-                stream.state = ChangeStreamState::Stopped { reason };
-                stream.barriers.clear();
-            }
+            (StreamCommand::Stop { reason }, Some(stream)) => stream.stop(reason),
             (StreamCommand::Barrier(barrier), Some(stream)) => {
                 if stream.outcome(barrier.id) != BarrierOutcome::Pending {
                     return Err(Rejected::StaleBarrier);
@@ -99,6 +95,17 @@ impl Catalog {
             }
         }
         Ok(())
+    }
+
+    /// Follows a failover that may have lost data. Lost events leave no trace, and the producer would give
+    /// their positions to other transactions.
+    pub(crate) fn stop_stream_stored_on(&mut self, shard: ShardId) {
+        if self.is_streaming()
+            && let Some(stream) = &mut self.stream
+            && stream.spec.storage == shard
+        {
+            stream.stop("its storage shard may have lost events in a failover");
+        }
     }
 
     fn enable_stream(&mut self, new: &NewStream) -> Result<(), Rejected> {
