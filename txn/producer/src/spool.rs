@@ -115,12 +115,12 @@ impl RowSpool {
             .chain(self.open_step(LAST_STEP))
     }
 
-    /// Takes the next row event of `step` into `event`, and returns the index of its table.
+    /// Takes the next row event of `step` into `event`, and returns its table.
     pub(crate) fn read(
         &mut self,
         step: &mut WriteStep,
         event: &mut Vec<u8>,
-    ) -> io::Result<Option<usize>> {
+    ) -> io::Result<Option<&SpooledTable>> {
         if step.bytes.is_empty() {
             return Ok(None);
         }
@@ -129,7 +129,7 @@ impl RowSpool {
         event.resize(self.read_number()?, 0);
         self.records.read_exact(event)?;
         step.bytes.start += (RECORD_HEADER_LEN + event.len()) as u64;
-        Ok(Some(table))
+        Ok(Some(&self.tables[table]))
     }
 
     fn read_number(&mut self) -> io::Result<usize> {

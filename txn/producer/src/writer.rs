@@ -1,6 +1,6 @@
 //! Encodes the merged transactions, and stores them with their checkpoint.
 
-use crate::assembly::RowAssembly;
+use crate::assembly::{BranchStep, order_steps};
 use crate::context::ProducerContext;
 use crate::error::ProducerError::{Incident, Transient};
 use crate::error::Result;
@@ -48,16 +48,26 @@ impl StreamWriter {
         Ok((writer, head))
     }
 
-    pub(crate) async fn transaction(&mut self, merged: MergedTransaction<RowSpool>) -> Result<()> {
+    /// Copies the row events one by one, so that a large transaction is never in memory.
+    pub(crate) async fn transaction(
+        &mut self,
+        mut merged: MergedTransaction<RowSpool>,
+    ) -> Result<()> {
         self.encoder.begin(merged.written_s);
-        let mut assembly = RowAssembly::new(merged, &self.layout)?;
-        while let Some(rows) = assembly.next_rows(&self.layout)? {
-            self.check_columns(rows.table)?;
-            let encoded = self.encoder.rows(&rows.table.event, rows.event);
-            encoded.map_err(|why| Incident(format!("rows of {}: {why}", rows.table.name)))?;
-            self.is_dirty = true;
-            if self.encoder.pending_bytes() >= 4 * CHUNK_BYTES_MAX {
-                self.append().await?;
+        let mut event = Vec::new();
+        for BranchStep { branch, mut step } in order_steps(&mut merged, &self.layout)? {
+            let branch = &mut merged.branches[branch];
+            while let Some(table) = branch.rows.read(&mut step, &mut event)? {
+                if !self.layout.includes(&table.name, branch.shard) {
+                    continue;
+                }
+                self.check_columns(table)?;
+                let encoded = self.encoder.rows(&table.event, &event);
+                encoded.map_err(|why| Incident(format!("rows of {}: {why}", table.name)))?;
+                self.is_dirty = true;
+                if self.encoder.pending_bytes() >= 4 * CHUNK_BYTES_MAX {
+                    self.append().await?;
+                }
             }
         }
         self.encoder.commit();
