@@ -20,9 +20,9 @@ pub(crate) async fn run(session: &mut Session, run: Run<'_>) -> ExecResult {
     let mut set = ResultSet::with_text_columns(&["Log_name", "File_size", "Encrypted"][..width]);
     set.columns[1] = ResultColumn::unsigned_number("File_size");
     let mut store = open_store(&session.worker, stream).await?;
-    for file in store_request(store.files()).await? {
-        let name = identity.file_name(file.number);
-        set.row(&[name, file.bytes.to_string(), "No".to_string()][..width]);
+    for (file, bytes) in store_request(store.file_sizes()).await? {
+        let name = identity.file_name(file);
+        set.row(&[name, bytes.to_string(), "No".to_string()][..width]);
     }
     store.close().await;
     Ok(send_result(session, &set, run))

@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use shard::{ConnClass, Login, ServerConn, ShardError, TextRow};
 use sql::literal::hex_bytes;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use wire::column::column_type;
@@ -70,15 +71,6 @@ pub struct ChunkStart {
     pub age_s: u64,
     /// The size of all earlier chunks, including purged ones.
     pub bytes_before: u64,
-}
-
-/// A file of which at least the end is retained.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct StreamFile {
-    /// Its number.
-    pub number: u32,
-    /// The offset of its end.
-    pub bytes: u64,
 }
 
 /// What the producer reports to operators.
@@ -405,8 +397,8 @@ impl StreamStore {
         Ok(chunks)
     }
 
-    /// Lists the files, oldest first.
-    pub async fn files(&mut self) -> Result<Vec<StreamFile>, StoreError> {
+    /// Returns the end offset of each file, by its number. The oldest may have lost its beginning.
+    pub async fn file_sizes(&mut self) -> Result<BTreeMap<u32, u64>, StoreError> {
         let last_chunks = "stream_chunk JOIN (SELECT file, MAX(position) AS position \
             FROM shardwright_sys.stream_chunk GROUP BY file) AS ends USING (file, position)";
         let rows = self
@@ -416,12 +408,7 @@ impl StreamStore {
                 "ORDER BY file",
             )
             .await?;
-        let file = |row| {
-            Ok(StreamFile {
-                number: cell(row, 0)?,
-                bytes: cell(row, 1)?,
-            })
-        };
+        let file = |row| Ok((cell(row, 0)?, cell(row, 1)?));
         rows.iter().map(file).collect()
     }
 
