@@ -165,12 +165,8 @@ impl<R> BinlogMerger<R> {
             .collect()
     }
 
-    /// Adds a shard whose entries start after `consumed`.
-    pub fn add_shard(&mut self, shard: ShardId, consumed: GtidSet) {
-        let checkpoint = ShardCheckpoint {
-            consumed,
-            ..ShardCheckpoint::default()
-        };
+    /// Adds a shard whose entries start after `checkpoint`.
+    pub fn add_shard(&mut self, shard: ShardId, checkpoint: ShardCheckpoint) {
         self.shards.insert(shard, ShardMerge::resume(checkpoint));
     }
 

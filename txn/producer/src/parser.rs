@@ -23,15 +23,9 @@ const HARMLESS_STATEMENTS: [&[u8]; 5] = [b"CREATE", b"ALTER", b"DROP", b"TRUNCAT
 pub(crate) enum EntryError {
     #[error("cannot write a large transaction to a temporary file: {0}")]
     Spool(#[from] std::io::Error),
+    /// Reading the events again would not help.
     #[error(transparent)]
     Unreadable(#[from] Unreplayable),
-}
-
-impl EntryError {
-    /// Returns true if reading the events again would not help.
-    pub(crate) fn is_permanent(&self) -> bool {
-        matches!(self, Self::Unreadable(_))
-    }
 }
 
 impl From<Malformed> for EntryError {

@@ -148,7 +148,7 @@ impl MergePipeline {
             };
             self.feeds
                 .insert(*shard, ShardFeed::start(&self.cx, *shard, &from, since));
-            self.merger.add_shard(*shard, from.consumed);
+            self.merger.add_shard(*shard, from);
         }
         Ok(())
     }

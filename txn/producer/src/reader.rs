@@ -8,7 +8,7 @@ use crate::context::ProducerContext;
 use crate::entry::BinlogEntry;
 use crate::error::ProducerError::{self, Incident, Transient};
 use crate::error::Result;
-use crate::parser::EntryParser;
+use crate::parser::{EntryError, EntryParser};
 use crate::read_limit::ReadLimit;
 use crate::spool::RowSpool;
 use catalog::ShardId;
@@ -175,7 +175,7 @@ impl ShardReader {
                     true
                 }
                 Ok(None) => continue,
-                Err(error) if error.is_permanent() => return Err(Incident(error.to_string())),
+                Err(EntryError::Unreadable(error)) => return Err(Incident(error.to_string())),
                 Err(error) => return Err(error.into()),
             };
             self.refusals = 0;
