@@ -58,6 +58,15 @@ impl TableName {
         format!("`{database}`.`{table}`")
     }
 
+    /// Returns the name of this job object for messages: that of a table, or of a whole database.
+    pub fn object_name(&self) -> String {
+        if self.table.is_empty() {
+            self.database.clone()
+        } else {
+            self.to_string()
+        }
+    }
+
     /// Returns true if this job object is `table` or its database. An empty table name stands for a whole
     /// database.
     pub fn covers(&self, table: &TableName) -> bool {

@@ -308,7 +308,7 @@ impl Catalog {
             let locked = self.with_index_tables(&other.objects);
             let overlaps = |a: &&TableName| locked.iter().any(|b| a.covers(b) || b.covers(a));
             if let Some(object) = objects.iter().find(overlaps) {
-                return Err(Rejected::busy(other, object));
+                return Err(Rejected::busy(other, object.object_name()));
             }
         }
         Ok(())
@@ -317,19 +317,9 @@ impl Catalog {
     /// Fails if a resharding job moves one of the tables, or a table of one of the databases.
     pub fn check_not_resharding(&self, objects: &[TableName]) -> Result<(), Rejected> {
         for (id, reshard) in &self.reshards {
-            let moved = |o: &&TableName| {
-                if o.table.is_empty() {
-                    reshard
-                        .spec
-                        .tables
-                        .iter()
-                        .any(|t| t.name.database == o.database)
-                } else {
-                    reshard.moves(o)
-                }
-            };
+            let moved = |o: &&TableName| reshard.spec.tables.iter().any(|t| o.covers(&t.name));
             if let Some(o) = objects.iter().find(moved) {
-                return Err(reshard.conflict(*id, o));
+                return Err(reshard.conflict(*id, o.object_name()));
             }
         }
         Ok(())

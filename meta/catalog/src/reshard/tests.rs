@@ -143,11 +143,11 @@ fn a_resharding_job_locks_its_tables() {
     let c = c.apply(&Command::StartReshard(spec.clone())).unwrap();
     let again = c.apply(&Command::StartReshard(spec.clone()));
     assert!(matches!(again, Err(Rejected::Resharding(..))));
-    for table in ["a", ""] {
+    for (table, shown) in [("a", "d.a"), ("", "d")] {
         let objects = [TableName::new("d", table)];
         assert!(matches!(
             c.check_unlocked(&objects),
-            Err(Rejected::Resharding(..))
+            Err(Rejected::Resharding(_, object, _)) if object == shown
         ));
     }
     assert!(c.check_unlocked(&[TableName::new("d", "other")]).is_ok());

@@ -38,7 +38,7 @@ impl DdlExecutor<'_> {
         let refused: ClientError = match reached.await? {
             Ok(()) => return Ok(()),
             Err(BarrierError::InUse { proxy, statement }) => DdlError::ObjectInUse {
-                objects: objects.iter().map(display_name).collect(),
+                objects: objects.iter().map(TableName::object_name).collect(),
                 proxy,
                 session: statement.session,
                 seconds: statement.for_ms / 1_000,
@@ -104,14 +104,5 @@ impl DdlExecutor<'_> {
         let set = self.client.settings.all.get("lock_wait_timeout");
         let seconds = set.and_then(|v| v.trim_matches('\'').parse().ok());
         Duration::from_secs(seconds.unwrap_or(LOCK_WAIT_S))
-    }
-}
-
-/// The name of a table or database for messages.
-fn display_name(object: &TableName) -> String {
-    if object.table.is_empty() {
-        object.database.clone()
-    } else {
-        object.to_string()
     }
 }

@@ -48,13 +48,7 @@ fn lock_name(catalog: &Catalog, objects: &[TableName]) -> String {
 
 fn display_name(objects: &[TableName]) -> String {
     let object = objects.first();
-    object.map_or_else(String::new, |o| {
-        if o.table.is_empty() {
-            o.database.clone()
-        } else {
-            o.to_string()
-        }
-    })
+    object.map_or_else(String::new, TableName::object_name)
 }
 
 fn lock_timeout(object: String) -> ExecError {
