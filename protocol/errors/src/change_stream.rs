@@ -21,7 +21,7 @@ area! {
         "The change stream no longer has the requested position; take a new snapshot (shardctl stream \
          status shows what is retained)";
 
-    /// A position is valid on every proxy, but not after the stream is enabled anew.
+    /// A position is valid on every proxy, but not after the stream is disabled and enabled again.
     UnknownPosition { why: &'static str } = ER_MASTER_FATAL_ERROR_READING_BINLOG, Mistake, No:
         "The requested position is not in the change stream: {why}; correct it, or take a new snapshot";
 

@@ -1,4 +1,4 @@
-//! What a DDL job records while the change stream is on, so that whoever ends the job can publish it.
+//! What a DDL job records while the change stream is on, so that any owner of the job can publish it.
 
 use super::{Job, JobKind};
 use crate::model::TableName;
