@@ -2,9 +2,10 @@
 
 use crate::account::AccountRegistry;
 use crate::health::ServerInfo;
-use crate::{InstanceHealth, Login, ServerKind};
+use crate::{ConnClass, InstanceHealth, Login, ServerConn, ServerKind, ShardError};
 use sql::Flavor;
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, Weak};
 
@@ -23,6 +24,14 @@ impl ShardHandle {
     /// Returns the most privileged login: the management account, or else the only account.
     pub fn privileged_login(&self) -> &Login {
         self.manager.as_ref().unwrap_or(&self.login)
+    }
+
+    /// Opens a dedicated connection with the most privileged login. Its waits end if the primary goes down.
+    pub async fn connect_privileged(&self) -> Result<ServerConn, ShardError> {
+        let login = self.privileged_login();
+        let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
+        conn.watch(self.health.clone());
+        Ok(conn)
     }
 
     /// Returns true if the handle points to the primary that the catalog names.

@@ -2,11 +2,12 @@
 
 use crate::alert_state::Alerts;
 use crate::proxies::Proxies;
+use crate::refusal::refused;
 use catalog::{Catalog, TableName};
 use meta_client::{MetaError, MetaService};
 use peers::{BarrierError, BarrierTarget};
 use schema::size::SizeCache;
-use shard::ShardDirectory;
+use shard::{ShardDirectory, ShardHandle};
 use sql::shard_by::{Rule, parse_rule};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -91,6 +92,12 @@ impl Cluster {
     pub(crate) fn flavor(&self) -> sql::Flavor {
         let lower_case = self.catalog().lower_case_names;
         self.shards.flavor().with_lower_case_names(lower_case)
+    }
+
+    /// Returns the handle of a shard or an external server, or refuses the command that needs it.
+    pub(crate) fn shard_handle(&self, name: &str) -> Result<ShardHandle, MetaError> {
+        let handle = self.shards.shard_or_external(name);
+        handle.ok_or_else(|| refused(format!("this proxy has no account for shard {name}")))
     }
 
     /// Parses a sharding clause.

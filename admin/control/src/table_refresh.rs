@@ -95,8 +95,7 @@ async fn read(
     shard: &str,
     name: &TableName,
 ) -> Result<TableDefinition, MetaError> {
-    let handle = cluster.shards.shard_or_external(shard);
-    let handle = handle.ok_or_else(|| refused(format!("no account for shard {shard}")))?;
+    let handle = cluster.shard_handle(shard)?;
     let read = async {
         let mut conn = connect(handle.privileged_login()).await?;
         schema::read::table(&mut conn, name).await

@@ -5,9 +5,8 @@ use catalog::stream::{ChangeStream, StreamCommand};
 use catalog::{Catalog, Change, Command, ShardId};
 use meta_client::MetaService;
 use peers::Peers;
-use shard::{ConnClass, GtidSet, ServerConn, ShardDirectory, ShardHandle};
+use shard::{GtidSet, ServerConn, ShardDirectory, ShardHandle};
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
 use std::sync::Arc;
 use stream::store::StreamStore;
 use txn::TransactionConfig;
@@ -73,7 +72,7 @@ impl ProducerContext {
     }
 
     /// Fails at once while the shard's primary is down or being replaced.
-    pub(crate) fn primary(&self, shard: ShardId) -> Result<ShardHandle> {
+    fn primary(&self, shard: ShardId) -> Result<ShardHandle> {
         let catalog = self.catalog();
         let name = catalog.shard_name(shard);
         let handle = self.services.shards.all().get(name).cloned();
@@ -82,11 +81,7 @@ impl ProducerContext {
     }
 
     pub(crate) async fn connect(&self, shard: ShardId) -> Result<ServerConn> {
-        let handle = self.primary(shard)?;
-        let login = handle.privileged_login();
-        let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-        conn.watch(handle.health);
-        Ok(conn)
+        Ok(self.primary(shard)?.connect_privileged().await?)
     }
 
     pub(crate) async fn open_store(&self) -> Result<StreamStore> {

@@ -10,10 +10,9 @@ use futures_util::future::try_join_all;
 use meta_client::clock::now_ms;
 use meta_client::{MetaError, MetaService};
 use shard::commands::stream_markers::StreamMarker;
-use shard::{ConnClass, ServerConn, ShardDirectory, ShardError};
+use shard::{ServerConn, ShardDirectory, ShardError};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use supervisor::Backoff;
@@ -160,8 +159,5 @@ pub(crate) async fn connect(
     let missing =
         || MetaError::Unavailable(format!("this proxy has no account for shard {name} yet"));
     let handle = shards.all().get(name).cloned().ok_or_else(missing)?;
-    let login = handle.privileged_login();
-    let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
-    conn.watch(handle.health);
-    Ok(conn)
+    Ok(handle.connect_privileged().await?)
 }

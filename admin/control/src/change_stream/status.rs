@@ -97,10 +97,7 @@ async fn add_stored(
     stream: &ChangeStream,
     view: &mut StreamView,
 ) -> Result<(), Box<dyn std::error::Error>> {
-    let shards = cluster.shards.all();
-    let handle = shards
-        .get(&view.shard)
-        .ok_or("this proxy has no account for it")?;
+    let handle = cluster.shard_handle(&view.shard)?;
     let mut store = StreamStore::connect(handle.privileged_login(), view.server_id).await?;
     let first = store.first().await?;
     let head = store.head().await?;

@@ -183,18 +183,8 @@ async fn drop_tables(cluster: &Cluster, shard: &Shard) -> Result<(), MetaError> 
 
 /// Returns a connection that may replace the shard's stream tables: while it is open, no stream uses them.
 async fn lock_tables(cluster: &Cluster, shard: &Shard) -> Result<ServerConn, MetaError> {
-    let shards = cluster.shards.all();
-    let missing = || {
-        refused(format!(
-            "this proxy has no account for shard {}",
-            shard.name
-        ))
-    };
-    let login = shards
-        .get(&shard.name)
-        .ok_or_else(missing)?
-        .privileged_login();
-    let mut conn = connect(login).await.map_err(refused)?;
+    let handle = cluster.shard_handle(&shard.name)?;
+    let mut conn = connect(handle.privileged_login()).await.map_err(refused)?;
     conn.run(&format!("SET SESSION lock_wait_timeout = {LOCK_WAIT_S}"))
         .await
         .map_err(refused)?;

@@ -117,15 +117,8 @@ impl<'a> NewDatabase<'a> {
         cluster: &Cluster,
         catalog: &Catalog,
     ) -> Result<(), MetaError> {
-        let handles = cluster.shards.all();
         for shard in catalog.shards.values() {
-            let missing = || {
-                refused(format!(
-                    "this proxy has no account for shard {}",
-                    shard.name
-                ))
-            };
-            let handle = handles.get(&shard.name).ok_or_else(missing)?;
+            let handle = cluster.shard_handle(&shard.name)?;
             let created = async {
                 let mut conn = connect(handle.privileged_login()).await?;
                 conn.run(&self.statement()).await?;

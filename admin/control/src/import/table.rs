@@ -221,8 +221,7 @@ fn target_shards(
     };
     let target = |id: ShardId| {
         let name = catalog.shard_name(id).to_string();
-        let handle = cluster.shards.shard_or_external(&name);
-        let handle = handle.ok_or_else(|| refused(format!("no account for shard {name}")))?;
+        let handle = cluster.shard_handle(&name)?;
         let login = handle.privileged_login().clone();
         Ok(TargetShard { id, name, login })
     };
