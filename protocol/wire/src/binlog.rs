@@ -31,6 +31,8 @@ pub const CHECKSUM_LEN: usize = 4;
 const LOAD_HEAD_LEN: usize = 13;
 /// Event flag: generated for the reader and not stored in any binlog file.
 const ARTIFICIAL: u16 = 0x20;
+/// Event flag: the statement does not need its default database, which may not exist.
+const SUPPRESS_USE: u16 = 0x08;
 /// Offset of the event type in a header.
 const KIND_OFFSET: usize = 4;
 /// Flag of COM_BINLOG_DUMP_GTID: the request has a GTID set.
@@ -222,17 +224,16 @@ pub fn event(bytes: &[u8], checksummed: bool) -> Result<Event<'_>, Malformed> {
     let end = end
         .filter(|end| *end >= HEADER_LEN)
         .ok_or(Malformed("event length"))?;
-    let mut r = Reader::new(&bytes[..end]);
-    let written_s = r.u32("timestamp")?;
-    let kind = r.u8("event type")?;
-    let server = r.u32("server id")?;
-    r.u32("event size")?;
-    let next = r.u32("next position")?;
-    let flags = r.u16("event flags")?;
+    let head = EventHead::read(bytes)?;
+    let is_stored = head.next_offset != 0 && head.flags & ARTIFICIAL == 0;
     Ok(Event {
-        next_position: (next != 0 && flags & ARTIFICIAL == 0).then_some(next),
-        written_s,
-        content: content(kind, server, r)?,
+        next_position: is_stored.then_some(head.next_offset),
+        written_s: head.written_s,
+        content: content(
+            head.kind,
+            head.server_id,
+            Reader::new(&bytes[HEADER_LEN..end]),
+        )?,
     })
 }
 

@@ -3,9 +3,7 @@
 use crate::error::{ProducerError::Transient, Result};
 use shard::commands::stream_markers::StreamMarker;
 use shard::{BinlogPosition, GtidSet, ServerConn};
-use wire::binlog::{self, BinlogGtid, EventContent};
-
-const ROTATE_EVENT: u8 = 4;
+use wire::binlog::{self, BinlogGtid, EventContent, EventHead};
 
 /// Valid for one dump. MariaDB's GTID variables include unacknowledged commits, so it needs file positions.
 #[derive(Default)]
@@ -37,20 +35,17 @@ impl ReadLimit {
 
     /// Follows the dump by one event.
     pub(crate) fn pass(&mut self, event: &[u8], checksummed: bool) -> Result<()> {
-        let mut header = wire::Reader::new(event);
-        header.u32("timestamp")?;
-        if header.u8("event type")? == ROTATE_EVENT
+        let head = EventHead::read(event)?;
+        if head.is_rotate()
             && let EventContent::Rotate { file, position } =
                 binlog::event(event, checksummed)?.content
         {
             self.read = BinlogPosition::new(&String::from_utf8_lossy(file), position);
         } else if !binlog::is_heartbeat(event) {
-            header.u32("server id")?;
-            self.read.offset += u64::from(header.u32("event size")?);
+            self.read.offset += head.length as u64;
             // A dump skips events, but the headers have no room for the positions in a huge transaction.
-            let next = header.u32("next position")?;
-            if next != 0 && self.read.offset <= u64::from(u32::MAX) {
-                self.read.offset = next.into();
+            if head.next_offset != 0 && self.read.offset <= u64::from(u32::MAX) {
+                self.read.offset = head.next_offset.into();
             }
         }
         Ok(())

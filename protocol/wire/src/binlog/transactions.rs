@@ -1,14 +1,12 @@
 //! Splits a binlog into events, and the events into transactions.
 
-use super::{BinlogGtid, CHECKSUM_LEN, EventContent, HEADER_LEN};
+use super::head::GTID_FLAGS_OFFSET;
+use super::{BinlogGtid, CHECKSUM_LEN, EventContent, EventHead, HEADER_LEN, SUPPRESS_USE};
 use crate::read::{Malformed, Reader};
 
 /// The first bytes of a binlog file.
 pub const MAGIC: &[u8] = b"\xfebin";
-/// Event flag: the statement does not need its default database, which may not exist.
-const SUPPRESS_USE: u16 = 8;
-/// Flags of MariaDB's GTID event: a single statement; an XA branch that is prepared.
-const STANDALONE: u8 = 1;
+/// Flag of MariaDB's GTID event: an XA branch that is prepared.
 const PREPARED_XA: u8 = 64;
 
 /// A logged statement.
@@ -93,8 +91,7 @@ pub struct EventReader {
 
 /// Removes the first event from `events`; `None` if there is no complete one.
 pub fn take<'e>(events: &mut &'e [u8]) -> Option<&'e [u8]> {
-    let length = u32::from_le_bytes(*events.get(9..)?.first_chunk()?) as usize;
-    let (event, rest) = events.split_at_checked(length.max(HEADER_LEN))?;
+    let (event, rest) = events.split_at(EventHead::of_whole(events)?.length);
     *events = rest;
     Some(event)
 }
@@ -107,7 +104,8 @@ impl EventReader {
 
     /// Consumes the next event.
     pub fn read<'e>(&mut self, event: &'e [u8]) -> Result<Meaning<'e>, Unreplayable> {
-        let kind = *event.get(4).ok_or(Malformed("event length"))?;
+        let head = EventHead::read(event)?;
+        let kind = head.kind;
         let decoded = || super::event(event, self.checksummed).map(|event| event.content);
         let body = event.get(HEADER_LEN..).unwrap_or_default();
         let meaning = match kind {
@@ -120,17 +118,13 @@ impl EventReader {
                 let EventContent::Gtid(gtid) = decoded()? else {
                     return Err(Malformed("GTID").into());
                 };
-                let flags = body
-                    .get(12)
-                    .copied()
-                    .filter(|_| kind == 162)
-                    .unwrap_or(STANDALONE);
-                self.position = if flags & STANDALONE == 0 {
+                let flags = event.get(GTID_FLAGS_OFFSET).filter(|_| kind == 162);
+                self.position = if head.begins_rows {
                     Position::Inside
                 } else {
                     Position::Started
                 };
-                Meaning::Start(gtid, flags & PREPARED_XA != 0)
+                Meaning::Start(gtid, flags.is_some_and(|flags| flags & PREPARED_XA != 0))
             }
             2 => self.read_statement(event)?,
             5 | 13 => Meaning::Assignments(assignments(kind, Reader::new(body))?),
@@ -177,9 +171,7 @@ impl EventReader {
             .len()
             .saturating_sub(if self.checksummed { CHECKSUM_LEN } else { 0 });
         let mut r = Reader::new(&event[..end]);
-        let started_s = r.u32("timestamp")?;
-        r.bytes(13, "event header")?;
-        let flags = r.u16("event flags")?;
+        let head = EventHead::read(r.bytes(HEADER_LEN, "event header")?)?;
         r.bytes(8, "thread id and duration")?;
         let database = r.u8("database name length")?;
         let has_failed = r.u16("error code")? != 0;
@@ -207,10 +199,10 @@ impl EventReader {
             Meaning::Resolve(xid, false)
         } else {
             Meaning::Statement(LoggedStatement {
-                started_s,
+                started_s: head.written_s,
                 has_failed,
                 status,
-                database: if flags & SUPPRESS_USE == 0 {
+                database: if head.flags & SUPPRESS_USE == 0 {
                     database
                 } else {
                     b""

@@ -1,10 +1,8 @@
 //! Builds binlog events, in the layouts of MariaDB 10 and MySQL 8.
 
-use super::{ARTIFICIAL, BinlogGtid, CHECKSUM_LEN, HEADER_LEN, kind};
+use super::{ARTIFICIAL, BinlogGtid, CHECKSUM_LEN, HEADER_LEN, SUPPRESS_USE, kind};
 use crate::read::{Malformed, Reader};
 
-/// Event flag: the statement does not need its default database to exist.
-const SUPPRESS_USE: u16 = 0x08;
 /// Event flag: a reader that does not know the event may skip it.
 const IGNORABLE: u16 = 0x80;
 /// Length of the table id with which table maps and row events begin.
