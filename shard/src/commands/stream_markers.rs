@@ -65,25 +65,31 @@ pub fn ended_step(savepoint: &[u8]) -> Option<u32> {
 }
 
 fn step_savepoint(step: u32) -> String {
-    let spell = |(bit, letter): (usize, char)| match step >> bit & 1 {
-        0 => letter,
-        _ => letter.to_ascii_uppercase(),
-    };
-    STEP_SAVEPOINT.char_indices().map(spell).collect()
+    let mut name = String::with_capacity(STEP_SAVEPOINT.len());
+    for (bit, letter) in STEP_SAVEPOINT.char_indices() {
+        name.push(match step >> bit & 1 {
+            0 => letter,
+            _ => letter.to_ascii_uppercase(),
+        });
+    }
+    name
 }
 
 impl ServerConn {
     /// Commits a marker, and waits until a failover would keep it. Needs the management account.
     pub async fn write_stream_marker(&mut self, marker: StreamMarker) -> Result<(), ShardError> {
-        let barrier = |id: BarrierId| format!("X'{:016x}{:016x}'", id.epoch, id.random);
-        let (kind, id) = match marker {
-            StreamMarker::Arrive(id) => (kind::ARRIVE, barrier(id)),
-            StreamMarker::Leave(id) => (kind::LEAVE, barrier(id)),
-            StreamMarker::CatchUp => (
-                kind::CATCH_UP,
-                "UNHEX(REPLACE(UUID(), '-', ''))".to_string(),
-            ),
-            StreamMarker::Keep(gid) => (kind::KEEP, sql::literal::hex_bytes(gid)),
+        let kind = match marker {
+            StreamMarker::Arrive(_) => kind::ARRIVE,
+            StreamMarker::Leave(_) => kind::LEAVE,
+            StreamMarker::CatchUp => kind::CATCH_UP,
+            StreamMarker::Keep(_) => kind::KEEP,
+        };
+        let id = match marker {
+            StreamMarker::Arrive(id) | StreamMarker::Leave(id) => {
+                format!("X'{:016x}{:016x}'", id.epoch, id.random)
+            }
+            StreamMarker::CatchUp => "UNHEX(REPLACE(UUID(), '-', ''))".to_string(),
+            StreamMarker::Keep(gid) => sql::literal::hex_bytes(gid),
         };
         // A retry must change the row, or there would be nothing for a replica to acknowledge.
         let sql = format!(

@@ -42,14 +42,16 @@ pub(crate) enum Verb {
 }
 
 fn parse_size(text: &str) -> Result<u64, &'static str> {
-    let in_unit = |(unit, shift): (&str, u32)| {
-        let number: u64 = text.strip_suffix(unit)?.trim().parse().ok()?;
-        number.checked_mul(1 << shift)
+    const EXPECTED: &str = "expected a size such as 500MiB, 20GiB or 1TiB";
+    let digits = text.trim_end_matches(char::is_alphabetic);
+    let unit_bytes: u64 = match &text[digits.len()..] {
+        "MiB" => 1 << 20,
+        "GiB" => 1 << 30,
+        "TiB" => 1 << 40,
+        _ => return Err(EXPECTED),
     };
-    let mut units = [("MiB", 20), ("GiB", 30), ("TiB", 40)].into_iter();
-    units
-        .find_map(in_unit)
-        .ok_or("expected a size such as 500MiB, 20GiB or 1TiB")
+    let number: u64 = digits.trim().parse().map_err(|_| EXPECTED)?;
+    number.checked_mul(unit_bytes).ok_or(EXPECTED)
 }
 
 pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
@@ -106,31 +108,27 @@ async fn wait_for_start(client: &Client) -> Result<StreamView, CliError> {
 
 fn describe(view: &StreamView) -> String {
     let mut lines = vec![format!("state      {}", view.state.name())];
-    let mut add = |name: &str, value: &str| lines.push(format!("{name:<10} {value}"));
-    view.problem
-        .iter()
-        .for_each(|problem| add("problem", problem));
-    add("lag", &or_dash(&view.lag_ms.map(millis)));
-    add("producer", &or_dash(&view.producer));
-    add(
-        "server",
-        &format!("id {}, UUID {}", view.server_id, view.uuid),
-    );
-    add("storage", &format!("shard {}", view.shard));
-    add(
-        "limits",
-        &format!("{}, {}", span(view.keep_s), bytes(view.keep_bytes)),
-    );
-    if let Some(retained) = &view.retained {
-        add(
-            "retained",
-            &format!("{}, {}", span(retained.age_s), bytes(retained.bytes)),
-        );
-        add("oldest", &retained.oldest);
-        add(
-            "end",
-            format!("{} {}", retained.end, retained.gtids).trim_end(),
-        );
+    if let Some(problem) = &view.problem {
+        lines.push(format!("problem    {problem}"));
+    }
+    lines.extend([
+        format!("lag        {}", or_dash(&view.lag_ms.map(millis))),
+        format!("producer   {}", or_dash(&view.producer)),
+        format!("server     id {}, UUID {}", view.server_id, view.uuid),
+        format!("storage    shard {}", view.shard),
+        format!("limits     {}", age_and_size(view.keep_s, view.keep_bytes)),
+    ]);
+    if let Some(events) = &view.retained {
+        let end = format!("{} {}", events.end, events.gtids);
+        lines.extend([
+            format!("retained   {}", age_and_size(events.age_s, events.bytes)),
+            format!("oldest     {}", events.oldest),
+            format!("end        {}", end.trim_end()),
+        ]);
     }
     lines.join("\n")
+}
+
+fn age_and_size(age_s: u64, size: u64) -> String {
+    format!("{}, {}", span(age_s), bytes(size))
 }
