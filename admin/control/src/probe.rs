@@ -83,7 +83,7 @@ pub(crate) async fn probe(
     let mut out = inspect(&subject, &login).await;
     let catalog = cluster.catalog();
     if catalog.is_streaming() {
-        out.extend(crate::stream_checks::inspect_server(&subject, &login).await);
+        out.extend(crate::stream_checks::inspect_server(subject.clone(), &login).await);
     }
     // Report the flavor before leftover tables: a server of the other flavor probably has some.
     if let Ok(mut conn) = connect(&login).await {

@@ -69,8 +69,7 @@ pub async fn read_obstacle(conn: &mut ServerConn) -> Result<Option<String>, Resh
 /// # Errors
 /// Fails if the server does not respond.
 pub async fn source_obstacles(conn: &mut ServerConn) -> Result<Vec<String>, ReshardError> {
-    let mut found = settings::check_variables(conn).await?;
-    found.extend(settings::check_gtid_mode(conn).await?);
+    let mut found = settings::binlog_obstacles(conn).await?;
     found.extend(read_obstacle(conn).await?);
     Ok(found)
 }

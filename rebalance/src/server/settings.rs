@@ -57,13 +57,19 @@ pub(crate) async fn check_variables(conn: &mut ServerConn) -> Result<Vec<String>
     Ok(out)
 }
 
-/// Describes a MySQL server that logs no GTIDs.
-pub(crate) async fn check_gtid_mode(conn: &mut ServerConn) -> Result<Option<String>, ReshardError> {
+/// Describes each variable that keeps a job from reading all changes, also across a failover. A migration's
+/// source and the change stream's shards must have none.
+///
+/// # Errors
+/// Fails if the server does not respond.
+pub async fn binlog_obstacles(conn: &mut ServerConn) -> Result<Vec<String>, ReshardError> {
+    let mut found = check_variables(conn).await?;
     let mode = value(conn, "gtid_mode").await?.filter(|mode| mode != "ON");
     let shard = &conn.shard;
-    Ok(mode.map(|mode| {
+    found.extend(mode.map(|mode| {
         format!("gtid_mode is {mode} on {shard}: a job could not resume after a failover, so set it to ON")
-    }))
+    }));
+    Ok(found)
 }
 
 /// Describes a binlog filter that would hide changes of these tables, or keep their shadow tables from
