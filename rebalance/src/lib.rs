@@ -33,7 +33,7 @@ pub use cutover::stream_barrier::streamed_creation;
 pub use job::execution::STAGE_NO_ROLLBACK;
 pub use model::table_names::MOVE_DATABASE;
 pub use server::fencing::fence_deregistered_proxies;
-pub use server::settings::binlog_obstacles;
+pub use server::settings::{binlog_obstacles, wrong_binlog_variable};
 
 use catalog::TableName;
 use catalog::reshard::JobFailure;

@@ -90,8 +90,12 @@ class StreamCluster(Cluster):
             self.servers.append(name)
         self.prepare_shard(shard, replica)
         self.shardctl("shard", "add", shard, "127.0.0.1", "--port", str(self.ports[shard]), "--yes")
-        self.shardctl("instance", "add", shard, "127.0.0.1", "--port", str(self.ports[replica]), "--yes")
+        self.add_replica(shard, replica)
         return shard
+
+    def add_replica(self, shard, server, check=True):
+        address = ["127.0.0.1", "--port", str(self.ports[server])]
+        return self.shardctl("instance", "add", shard, *address, "--yes", check=check)
 
     def kill(self, name):
         self.processes[name].kill()

@@ -162,6 +162,9 @@ async fn check_server(
             warnings.extend(checks::risky_settings(server));
         }
     }
+    if catalog.is_streaming() {
+        errors.extend(checks::stream_obstacles(&new));
+    }
     if admission == Ok(Admission::Provision) && !new.mariadb {
         let restart = "MySQL shuts down after cloning; start it again, unless a supervisor does";
         warnings.push(new.about(restart));

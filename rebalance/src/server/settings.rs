@@ -45,16 +45,19 @@ async fn value(conn: &mut ServerConn, name: &str) -> Result<Option<String>, Resh
 /// Describes each variable that does not have its required value.
 pub(crate) async fn check_variables(conn: &mut ServerConn) -> Result<Vec<String>, ReshardError> {
     let mut out = Vec::new();
-    for (name, good, why) in REQUIRED {
-        if let Some(value) = value(conn, name).await?.filter(|v| v != good) {
-            let shard = &conn.shard;
-            let good = if good.is_empty() { "''" } else { good };
-            out.push(format!(
-                "{name} is {value} on {shard}: {why}, so set it to {good}"
-            ));
+    for (name, ..) in REQUIRED {
+        if let Some(value) = value(conn, name).await? {
+            out.extend(wrong_binlog_variable(&conn.shard, name, &value));
         }
     }
     Ok(out)
+}
+
+/// Describes a server's global variable if its value keeps changes from being read in the binlog.
+pub fn wrong_binlog_variable(server: &str, name: &str, value: &str) -> Option<String> {
+    let (_, good, why) = REQUIRED.into_iter().find(|(known, ..)| *known == name)?;
+    let shown = if good.is_empty() { "''" } else { good };
+    (value != good).then(|| format!("{name} is {value} on {server}: {why}, so set it to {shown}"))
 }
 
 /// Describes each variable that keeps a job from reading all changes, also across a failover. A migration's

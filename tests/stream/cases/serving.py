@@ -176,6 +176,19 @@ def check_next_file(cluster, client):
 
 
 @disruptive
+def check_semi_sync_replica(cluster, client):
+    enabled = "rpl_semi_sync_replica_enabled" if cluster.is_mysql else "rpl_semi_sync_slave_enabled"
+    with cluster.replica.connect() as server:
+        query(server, f"SET GLOBAL {enabled} = ON")
+        cluster.replica.follow("p1")
+        query(client, TABLE)
+        query(client, "INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
+        cluster.replica.compare(client.database)
+        query(server, f"SET GLOBAL {enabled} = OFF")
+    cluster.replica.follow("p0")
+
+
+@disruptive
 def check_replica_by_position(cluster, client):
     cluster.replica.catch_up()
     end = end_of(cluster, client)

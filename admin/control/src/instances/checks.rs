@@ -197,6 +197,16 @@ pub(super) fn wrong_settings(server: &ServerFacts, admission: Admission) -> Vec<
     out.iter().map(|text| server.about(text)).collect()
 }
 
+/// Lists the settings with which a server would break the change stream after a failover.
+pub(super) fn stream_obstacles(server: &ServerFacts) -> Vec<String> {
+    let mut out = Vec::new();
+    for (name, value) in &server.settings {
+        let obstacle = rebalance::wrong_binlog_variable(&server.name, name, value);
+        out.extend(obstacle.map(|text| format!("for the change stream: {text}")));
+    }
+    out
+}
+
 /// Lists the settings with which a server skips, delays or mixes transactions.
 fn incomplete_replication(server: &ServerFacts) -> Vec<String> {
     let mut out = Vec::new();

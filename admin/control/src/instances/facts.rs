@@ -25,7 +25,8 @@ const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_s
     OR Variable_name LIKE 'replicate\\_%' OR Variable_name IN ('version', 'server_id', 'server_uuid', \
     'log_bin', 'binlog_format', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'sync_binlog', \
     'innodb_flush_log_at_trx_commit', 'binlog_expire_logs_seconds', 'clone_buffer_size', \
-    'enforce_gtid_consistency', 'ssl_ca', 'log_bin_trust_function_creators')";
+    'enforce_gtid_consistency', 'ssl_ca', 'log_bin_trust_function_creators', 'binlog_row_image', \
+    'binlog_row_value_options', 'log_bin_compress', 'binlog_transaction_compression')";
 /// An installation may come with an empty database `test`, and a file system with `lost+found`.
 const DATABASES: &str = "SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA \
     WHERE SCHEMA_NAME NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
