@@ -2,8 +2,8 @@
 //! gets it or is refused.
 
 use crate::harness::cluster::{connect, database, error_of, shared};
-use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
 
 async fn run(c: &mut Conn, statements: &[&str]) {
     for sql in statements {
@@ -27,9 +27,17 @@ async fn six_rows() -> (Conn, String) {
     (c, db)
 }
 
+/// Returns why the session holds shard connections.
+async fn pins(c: &mut Conn) -> String {
+    let sessions: Vec<Row> = c.query("SHOW PROXY SESSIONS").await.unwrap();
+    let own = sessions.iter().find(|row| row.get("Id") == Some(c.id()));
+    own.unwrap().get("Pinned").unwrap()
+}
+
 #[tokio::test]
 async fn a_limit_on_a_lock_wait_pins_no_connection() {
-    let (mut c, db) = six_rows().await;
+    let (mut c, _) = six_rows().await;
+    let write = "UPDATE sh SET a = a + 1 WHERE id = 1";
     for sql in [
         "SELECT id FROM sh WHERE id = 1 FOR UPDATE WAIT 20",
         "SELECT COUNT(*) FROM sh FOR UPDATE WAIT 20",
@@ -38,15 +46,28 @@ async fn a_limit_on_a_lock_wait_pins_no_connection() {
     ] {
         run(&mut c, &[sql, "BEGIN", sql, "COMMIT"]).await;
         c.exec_drop(sql, ()).await.unwrap();
-        let sessions: Vec<mysql_async::Row> = c.query("SHOW PROXY SESSIONS").await.unwrap();
-        let text = |row: &mysql_async::Row, name: &str| {
-            row.get::<Option<String>, _>(name)
-                .flatten()
-                .unwrap_or_default()
-        };
-        let own = sessions.iter().find(|row| text(row, "Database") == db);
-        assert_eq!(text(own.unwrap(), "Pinned"), "", "{sql}");
+        // The server reports the limit again with the next write that runs an undo trigger.
+        run(&mut c, &["BEGIN", write, sql, write, "COMMIT"]).await;
+        assert_eq!(pins(&mut c).await, "", "{sql}");
     }
+}
+
+/// After an undo trigger, the server cannot switch back to a database that was dropped.
+#[tokio::test]
+async fn staged_write_leaves_the_dropped_database_of_a_pooled_connection() {
+    let (mut c, db) = six_rows().await;
+    let statements = [
+        "CREATE DATABASE left_in_pool",
+        "USE left_in_pool",
+        &format!("UPDATE {db}.sh SET a = 0"),
+        &format!("USE {db}"),
+        "DROP DATABASE left_in_pool",
+        "INSERT INTO sh SELECT seq, seq FROM seq_11_to_18",
+    ];
+    run(&mut c, &statements).await;
+    let warnings: Vec<Row> = c.query("SHOW WARNINGS").await.unwrap();
+    assert_eq!(warnings, []);
+    assert_eq!(pins(&mut c).await, "");
 }
 
 #[tokio::test]
