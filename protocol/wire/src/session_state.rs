@@ -50,17 +50,28 @@ pub fn is_change(raw: &[u8]) -> bool {
     entries(raw).map_or(true, |list| list.iter().any(of_session))
 }
 
+/// Variables that are set for one statement only. MariaDB reports them anyway, and after a result set or an
+/// error even with a later statement.
+const STATEMENT_VARIABLES: [&[u8]; 6] = [
+    // The global row lock check.
+    b"innodb_snapshot_isolation",
+    b"max_sp_recursion_depth",
+    // LOCK TABLES.
+    b"innodb_table_locks",
+    // NOWAIT and WAIT.
+    b"innodb_lock_wait_timeout",
+    b"lock_wait_timeout",
+    // The query timeout of MariaDB Connector/J.
+    b"max_statement_time",
+];
+
 /// True if the only named change is the database being set back to `database`. Servers report this when a
 /// trigger of another database ran, or when the connection loads a trigger for the first time. Also ignores
-/// the variables that the global row lock check and LOCK TABLES set for one statement only, which servers
-/// report anyway.
+/// variables that are commonly set for one statement only.
 pub fn is_trigger_side_effect(raw: &[u8], database: Option<&str>) -> bool {
     let back = StateEntry::Database(database.unwrap_or_default().as_bytes());
     let harmless = |e: &StateEntry<'_>| match e {
-        StateEntry::Variable(name, _) => matches!(
-            *name,
-            b"innodb_snapshot_isolation" | b"max_sp_recursion_depth" | b"innodb_table_locks"
-        ),
+        StateEntry::Variable(name, _) => STATEMENT_VARIABLES.contains(name),
         _ => *e == back || *e == StateEntry::Changed,
     };
     entries(raw).is_ok_and(|list| !list.is_empty() && list.iter().all(harmless))

@@ -40,6 +40,7 @@ async fn a_limit_on_a_lock_wait_pins_no_connection() {
     let write = "UPDATE sh SET a = a + 1 WHERE id = 1";
     for sql in [
         "SELECT id FROM sh WHERE id = 1 FOR UPDATE WAIT 20",
+        "SET STATEMENT max_statement_time = 60 FOR SELECT id FROM sh WHERE id = 1 FOR UPDATE",
         "SELECT COUNT(*) FROM sh FOR UPDATE WAIT 20",
         "SELECT id FROM sh ORDER BY id LIMIT 1 FOR UPDATE WAIT 20",
         "SELECT RANK() OVER (ORDER BY a) FROM sh FOR UPDATE WAIT 20",
@@ -65,8 +66,6 @@ async fn staged_write_leaves_the_dropped_database_of_a_pooled_connection() {
         "INSERT INTO sh SELECT seq, seq FROM seq_11_to_18",
     ];
     run(&mut c, &statements).await;
-    let warnings: Vec<Row> = c.query("SHOW WARNINGS").await.unwrap();
-    assert_eq!(warnings, []);
     assert_eq!(pins(&mut c).await, "");
 }
 

@@ -395,7 +395,9 @@ impl<'s> Sources<'s> {
             reads.await?
         };
         branches.follow_lock_waits(&worker.lock_waits, client.info.id);
-        let database = self.database();
+        // Also with qualified names: the connection's last database may have been dropped, and the server
+        // could not return to it after a trigger or a view.
+        let database = client.database.on_servers();
         let branch = self.branches.held_for(&client.statement.steps, shard)?;
         let conn = branch.conn()?;
         let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
