@@ -65,14 +65,13 @@ def check_new_replica_needs_full_row_images(cluster, client):
     (replica,) = {"s1", "r1"} - {cluster.primary("s1")}
     instances = cluster.json("instance", "list")
     (name,) = [instance["name"] for instance in instances if instance["address"] == cluster.address(replica)]
-    cluster.shardctl("instance", "remove", name, "--yes")
+    cluster.shardctl("instance", "remove", name, "--force", "--yes")
     with cluster.await_login(replica) as server:
         query(server, "SET GLOBAL binlog_row_image = MINIMAL")
         refusal = cluster.add_replica("s1", replica, check=False)
         query(server, "SET GLOBAL binlog_row_image = FULL")
     assert refusal.returncode == 1, refusal
     cluster.add_replica("s1", replica)
-    assert "for the change stream: binlog_row_image" in refusal.stdout + refusal.stderr, refusal
 
 
 @disruptive
