@@ -53,6 +53,11 @@ impl BranchTracker {
         BranchTracker { seen }
     }
 
+    /// Returns the shards that have branches.
+    pub(crate) fn shards(&self) -> BTreeSet<catalog::ShardId> {
+        self.seen.keys().map(|xid| xid.shard).collect()
+    }
+
     /// Returns the number of prepared branches.
     pub fn len(&self) -> usize {
         self.seen.len()

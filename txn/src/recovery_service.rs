@@ -296,6 +296,16 @@ impl RecoveryService {
         recovery: &mut BranchTracker,
         began: Instant,
     ) -> BTreeSet<ShardId> {
+        // A shard is removed only after its branches have ended, which no scan may have seen.
+        for shard in recovery.shards() {
+            if !catalog.shards.contains_key(&shard) {
+                conns.provisional.note(shard, Vec::new());
+                recovery.note(shard, &[], began.elapsed());
+            }
+        }
+        conns
+            .by_shard
+            .retain(|shard, _| catalog.shards.contains_key(shard));
         let mut unlisted = BTreeSet::new();
         for (shard, listed) in self.on_all_shards(catalog, conns, list).await {
             let Some(listed) = listed else {

@@ -11,9 +11,9 @@ def status(cluster):
     return cluster.json("stream", "status")
 
 
-def gauge(cluster, name):
+def gauge(cluster, name, proxy="p1"):
     headers = {"Authorization": f"Bearer {cluster.token.read_text().strip()}"}
-    request = urllib.request.Request(f"http://{cluster.address('p1-admin')}/metrics", headers=headers)
+    request = urllib.request.Request(f"http://{cluster.address(proxy + '-admin')}/metrics", headers=headers)
     with urllib.request.urlopen(request, timeout=TIMEOUT_S) as page:
         return float(re.search(rf"^shardwright_{name} (\S+)", page.read().decode(), re.MULTILINE)[1])
 

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from large_cluster import PASSWORD, query, wait_for
 from stream.case import disruptive
+from stream.cases.administration import gauge
 
 ROWS = 20
 
@@ -119,6 +120,9 @@ def check_shards(cluster, client):
         cluster.shardctl("shard", "remove", shard, "--drain", "--yes")
         for name in (shard, shard.replace("s", "r")):
             cluster.kill(name)
+    # The last scan of the removed shard has probably seen commits in flight.
+    for proxy in cluster.proxies:
+        wait_for("recovery to forget the shard", lambda: gauge(cluster, "prepared_branches", proxy) == 0)
 
 
 def start_empty_server(cluster, name):
