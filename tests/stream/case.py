@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pymysql
 
-from large_cluster import query
+from large_cluster import query, wait_for
 
 
 def disruptive(case):
@@ -44,5 +44,6 @@ def run_case(cluster, name, case):
         client.database = database
         case(cluster, client)
     cluster.replica.compare(database)
+    wait_for("the instances", cluster.are_instances_ready)
     with cluster.client("p0", None) as client:
         query(client, f"DROP DATABASE {database}")

@@ -101,6 +101,15 @@ class StreamCluster(Cluster):
         self.processes[name].kill()
         self.processes[name].wait()
 
+    def are_instances_ready(self):
+        """Also acts as the supervisor that MySQL needs: it shuts down when a rebuild has cloned it."""
+        instances = self.json("instance", "list")
+        rebuilding = {instance["address"] for instance in instances if instance["state"] == "provisioning"}
+        for name, process in list(self.processes.items()):
+            if name in self.servers and self.address(name) in rebuilding and process.poll() is not None:
+                self.start_server(name)
+        return all(instance["ready"] for instance in instances)
+
     def json(self, *arguments):
         return json.loads(self.shardctl(*arguments, "--output", "json").stdout)
 

@@ -156,7 +156,6 @@ def check_frozen_primaries(cluster, client):
 def check_storage_failover_with_data_loss(cluster, client):
     """Whether events were lost cannot be known, so the stream must stop."""
     create_table(client)
-    wait_for("the replicas", lambda: all(instance["ready"] for instance in cluster.json("instance", "list")))
     former = cluster.primary("s0")
     cluster.shardctl("shard", "set", "s0", "--failover", "manual", "--yes")
     cluster.kill(former)
@@ -167,6 +166,14 @@ def check_storage_failover_with_data_loss(cluster, client):
     await_status(cluster, "lost events in a failover")
     wait_for("the replica to stop", lambda: "lost events in a failover" in cluster.replica.error())
     cluster.restart_stream()
+
+    def has_rejoined():
+        for instance in cluster.json("instance", "list"):
+            if instance["state"] == "quarantined":
+                cluster.shardctl("instance", "rebuild", instance["name"], "--force", "--no-wait", "--yes")
+        return cluster.are_instances_ready()
+
+    wait_for("the former primary", has_rejoined)
 
 
 @disruptive
