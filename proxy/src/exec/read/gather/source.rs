@@ -395,11 +395,12 @@ impl<'s> Sources<'s> {
             reads.await?
         };
         branches.follow_lock_waits(&worker.lock_waits, client.info.id);
-        // Also with qualified names: the connection's last database may have been dropped, and the server
-        // could not return to it after a trigger or a view.
-        let database = client.database.on_servers();
         let branch = self.branches.held_for(&client.statement.steps, shard)?;
         let conn = branch.conn()?;
+        // The connection's last database may have been dropped, and the server could not return to it after
+        // a trigger. One without a database stays so if it can, because some leases need that.
+        let switches = self.uses_database || conn.database.is_some();
+        let database = client.database.on_servers().filter(|_| switches);
         let settings = self.override_settings.as_ref().unwrap_or(&self.settings);
         conn.plan_session(settings, database);
         if self.writes && self.worker.flavor.get().mariadb {
