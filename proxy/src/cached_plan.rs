@@ -11,6 +11,7 @@ use peers::call::TableBits;
 use router::analyze::routine::StoredWrites;
 use router::bind::args::collation_weights::TextKeyCache;
 use router::parse::statement_flags::StoredCalls;
+use router::plan::row_use::RowUse;
 use router::plan::select::strategy::Strategies;
 use router::{
     IdentifierSet, Local, Offset, Ordinals, Plan, PlanContext, PlannedStatement, ReadDependencies,
@@ -48,6 +49,30 @@ pub(crate) fn table_bits(
 pub(crate) fn has_cascades(table: &Table) -> bool {
     let keys = &table.definition.foreign_keys;
     keys.iter().any(|key| key.changes_rows())
+}
+
+/// Returns the tables whose commits can change what a statement reads.
+fn read_tables(
+    planned: &PlannedStatement,
+    row_use: Option<RowUse>,
+    catalog: &Catalog,
+) -> TableBits {
+    if row_use.is_none_or(|row_use| row_use.reads_other_tables)
+        || planned.flags.stored_calls != StoredCalls::Unknown
+    {
+        return TableBits::ALL;
+    }
+    let mut names = planned.tables.to_vec();
+    if planned.flags.changes_rows || planned.flags.loads {
+        let tables = planned
+            .tables
+            .iter()
+            .filter_map(|name| catalog.tables.get(name));
+        let keys = tables.flat_map(|table| &table.definition.foreign_keys);
+        names.extend(keys.map(|key| key.table.clone()));
+    }
+    // A commit does not report the tables that its changes have cascaded to.
+    table_bits(catalog, &names, has_cascades)
 }
 
 /// A participant for which the running statement's write set includes what stored code modifies.
@@ -224,6 +249,10 @@ pub(crate) struct CachedPlan {
     pub counted_as: Option<Rc<str>>,
     /// The tables that the statement may modify.
     pub changes: WriteSet,
+    /// How the statement reads and locks rows, if it does.
+    pub row_use: Option<RowUse>,
+    /// The tables whose commits can change what the statement reads.
+    pub read_tables: TableBits,
     /// The identifiers in the statement's text.
     pub mentions: Rc<IdentifierSet>,
     /// The worker's cache of string key values that servers have resolved for routing.
@@ -302,7 +331,10 @@ impl CachedPlan {
         let mentions = mentions.with(has_unnamed.then(unnamed_tables).as_ref());
         let cursor = Cursor::new(text, &lexed.tokens, ctx.mode);
         let counted_as = status_counter_name(&planned.statement, cursor);
+        let row_use = RowUse::of(&planned, ctx.catalog, text, &lexed.tokens);
         Rc::new(Self {
+            row_use,
+            read_tables: read_tables(&planned, row_use, ctx.catalog),
             counted_as: counted_as.map(Rc::from),
             audited: AuditedDml::of(ctx.catalog, &planned, &digest),
             changes,

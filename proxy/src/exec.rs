@@ -18,8 +18,9 @@ use self::sink::RowSink;
 use crate::cached_plan::CachedPlan;
 use crate::epoch_tracker::EpochGuard;
 use crate::session::branches::Branches;
+use crate::session::client_io::ClientIo;
 use crate::session::client_state::ClientState;
-use crate::session::{ExecError, Session};
+use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::Worker;
 use catalog::{Capability, Catalog, ShardId};
 use router::bind::args::ParamRef;
@@ -139,6 +140,23 @@ impl<'a> Run<'a> {
         worker
             .in_use
             .begin(epoch, info.id, info.since_ms(), mentions)
+    }
+
+    /// Returns the result of a statement that fails after it has produced `done`. If that is a result set,
+    /// the error replaces its last packet.
+    pub(crate) fn fail_after(
+        &self,
+        io: &mut ClientIo,
+        done: &ExecResult,
+        error: ExecError,
+    ) -> ExecResult {
+        let has_rows = done
+            .as_ref()
+            .is_ok_and(|outcome| outcome.ok.is_none() && outcome.error.is_none());
+        if has_rows && self.sink.is_client() {
+            io.rewind(io.rows_end.ok_or(ExecError::Gone)?);
+        }
+        Err(error)
     }
 
     /// Returns the inputs for routing.

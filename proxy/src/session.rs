@@ -52,7 +52,7 @@ use crate::worker::Worker;
 use catalog::ShardId;
 use catalog::user::VIRTUAL_DATABASE;
 use diagnostics::Diagnostics;
-use errors::NameError;
+use errors::{NameError, TransactionError};
 use router::Refusal;
 use shard::account::AccountId;
 use shard::{ConnClass, Lease, ReplySlot, ShardError};
@@ -141,6 +141,7 @@ impl Session {
             last: LastStatement::default(),
             transactions: TransactionChoice::default(),
             default_mode: worker.shared.transactions.mode,
+            default_consistent_read: Default::default(),
             reads: Default::default(),
             plan_mode: Default::default(),
             online_ddl: Default::default(),
@@ -223,7 +224,11 @@ impl Session {
     /// Resets the session for COM_RESET_CONNECTION or COM_CHANGE_USER.
     pub(crate) async fn reset(&mut self) {
         self.branches.rollback_all().await;
+        self.branches.forget_reads();
+        // A pool resets its sessions between an application's commit and its next read.
+        let reads = std::mem::take(&mut self.branches.reads);
         self.branches = Branches::default();
+        self.branches.reads = reads;
         self.client.reset(&self.worker);
         self.client.counters.bytes_before = self.io.bytes();
         self.publish();
@@ -235,6 +240,29 @@ impl Session {
         self.branches
             .check_each_after_error(shards, autocommit)
             .await;
+    }
+
+    /// Waits until nothing that the transaction has read under a lock can be undone, or rolls it back.
+    pub(crate) async fn validate_reads(&mut self) -> Result<(), ExecError> {
+        if !self.branches.start_validation(&self.worker) {
+            return Ok(());
+        }
+        let validating = self.branches.finish_validation(&self.worker);
+        let error = match cancellable(&self.worker, &self.io, &self.client.info, validating).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error,
+            Err(interrupted) => TransactionError::RolledBack {
+                cause: interrupted.into_message()?,
+            },
+        };
+        self.branches.rollback_all().await;
+        self.branches.forget_reads();
+        Err(error.into())
+    }
+
+    /// Returns true if the next statement is a transaction of its own.
+    pub(crate) fn autocommits(&self) -> bool {
+        self.client.settings.autocommit && !self.branches.in_transaction()
     }
 
     /// Returns the status flags for a response that the proxy generates.

@@ -54,6 +54,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
+use txn::read_validation::ReadValidator;
 
 /// Memory for each worker's plans.
 const PLAN_CACHE_BYTES: usize = 16 << 20;
@@ -77,6 +78,8 @@ pub(crate) struct Worker {
     pools: RefCell<HashMap<InstanceId, InstancePool>>,
     /// Takes the cuts for consistent snapshots.
     pub cuts: Rc<txn::cut::CutCoordinator>,
+    /// Makes reads after a lock wait for other transactions.
+    pub read_validator: Rc<ReadValidator>,
     /// Statements that may be part of a cross-shard deadlock.
     pub lock_waits: Rc<LockWaits>,
     /// The version of the shard directory (accounts and addresses) that the pools were created for.
@@ -146,12 +149,14 @@ impl Worker {
         let fresh = interner.intern(Settings::default());
         let catalog = shared.meta.watch().borrow().clone();
         let input_bytes = PLAN_CACHE_BYTES / 4;
+        let cuts = txn::cut::CutCoordinator::new(shared.membership.clone(), &shared.transactions);
         let worker = Rc::new(Self {
             index,
             resharding: RefCell::new(ReshardedTables::default().next(&catalog).into()),
             catalog: RefCell::new(catalog.clone()),
             pools: RefCell::default(),
-            cuts: txn::cut::CutCoordinator::new(shared.membership.clone(), &shared.transactions),
+            read_validator: ReadValidator::new(cuts.clone(), shared.commits.clone()),
+            cuts,
             lock_waits: LockWaits::new(index, shared.slow_statements.clone()),
             pools_version: Cell::new(shared.directory.version()),
             pipelines: Pipelines::default(),

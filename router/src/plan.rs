@@ -10,6 +10,7 @@ pub mod global_keys;
 pub mod locking;
 pub(crate) mod query_plan;
 pub mod routing;
+pub mod row_use;
 pub mod select;
 pub mod utility;
 

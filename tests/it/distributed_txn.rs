@@ -1,5 +1,6 @@
 //! Distributed transactions: atomicity, isolation and compensation.
 
+pub mod anomalies;
 pub mod atomic;
 pub mod basics;
 pub mod compensating;
@@ -10,6 +11,7 @@ pub mod lost_commit;
 pub mod lost_locks;
 pub mod manual_resolution;
 pub mod ordinary_schemas;
+pub mod reads_after_locks;
 pub mod transaction_mode;
 pub mod undo;
 pub mod undo_triggers;

@@ -14,6 +14,7 @@ mod faults;
 mod foreign_key_rules;
 mod hints;
 mod index_ddl;
+mod isolation;
 mod json;
 mod locks;
 mod lost_locks;

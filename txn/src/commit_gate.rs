@@ -1,11 +1,12 @@
-//! Briefly blocks the distributed commits that change certain tables, so that a [cut](crate::cut) can be
-//! taken between them.
+//! Briefly blocks the commits that change certain tables, so that a [cut](crate::cut) can be taken between
+//! them.
 
 use crate::Gid;
-use peers::call::{ReleaseCommits, TableBits};
+use peers::call::{HeldCommits, HoldCommits, ReleaseCommits, TableBits};
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::sync::Notify;
 
 /// Number of complete commits, and separately of incomplete ones, whose tables are remembered.
@@ -17,6 +18,30 @@ const REMEMBERED_MAX: usize = 4_096;
 pub struct CommitGate {
     state: Mutex<State>,
     changed: Notify,
+    /// False while no hold concerns single-shard commits, so that they need not lock the state.
+    may_hold_all: AtomicBool,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Hold {
+    until: Instant,
+    tables: TableBits,
+    commits: HeldCommits,
+}
+
+/// A commit that arrives at the gate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Committer {
+    Distributed(Gid),
+    /// A single-shard commit of the session with this id.
+    Session(u32),
+}
+
+impl Hold {
+    fn blocks(&self, committer: Committer, tables: TableBits) -> bool {
+        self.tables.intersects(tables)
+            && (self.commits == HeldCommits::All || matches!(committer, Committer::Distributed(_)))
+    }
 }
 
 /// Transactions, each with the tables that it changes.
@@ -24,10 +49,10 @@ type Commits = BTreeMap<Gid, TableBits>;
 
 #[derive(Debug, Default)]
 struct State {
-    /// The deadline and tables of each holder, by holder id.
-    holders: BTreeMap<u64, (Instant, TableBits)>,
+    /// The holds, by holder id.
+    holders: BTreeMap<u64, Hold>,
     /// Commits that wait for holders.
-    waiting: Commits,
+    waiting: BTreeMap<Committer, TableBits>,
     in_flight: Commits,
     /// The latest commits that succeeded on all their shards.
     complete: Commits,
@@ -35,7 +60,7 @@ struct State {
     incomplete: Commits,
 }
 
-fn changes_any(commits: &Commits, tables: TableBits) -> bool {
+fn changes_any<K>(commits: &BTreeMap<K, TableBits>, tables: TableBits) -> bool {
     commits.values().any(|changed| changed.intersects(tables))
 }
 
@@ -58,7 +83,7 @@ impl State {
 }
 
 /// Counts a commit as waiting until dropped, which also covers cancellation.
-struct Waiting<'a>(&'a CommitGate, Gid);
+struct Waiting<'a>(&'a CommitGate, Committer);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
@@ -107,53 +132,76 @@ impl CommitGate {
 
     /// Waits until nobody holds any of `tables`, then admits the commit of the transaction that changes them.
     pub async fn pass(self: &Arc<Self>, gid: Gid, tables: TableBits) -> CommitPermit {
+        self.admit(Committer::Distributed(gid), tables).await;
+        CommitPermit {
+            gate: self.clone(),
+            gid,
+            is_complete: false,
+        }
+    }
+
+    /// Waits until no hold of [`HeldCommits::All`] has any of `tables`.
+    pub async fn pass_single_shard(&self, session: u32, tables: TableBits) {
+        if self.may_hold_all.load(Ordering::SeqCst) {
+            Box::pin(self.admit(Committer::Session(session), tables)).await;
+        }
+    }
+
+    async fn admit(&self, committer: Committer, tables: TableBits) {
         let mut waiting = None;
         loop {
-            let mut changed = std::pin::pin!(self.changed.notified());
-            changed.as_mut().enable();
+            let changed = self.changed.notified();
             let until = {
                 let mut state = self.state();
-                let now = Instant::now();
-                state.holders.retain(|_, (until, _)| *until > now);
-                let blocking = state
-                    .holders
-                    .values()
-                    .filter(|(_, held)| held.intersects(tables));
-                let Some(until) = blocking.map(|(until, _)| *until).max() else {
-                    state.in_flight.insert(gid, tables);
-                    return CommitPermit {
-                        gate: self.clone(),
-                        gid,
-                        is_complete: false,
-                    };
+                self.expire_holds(&mut state);
+                let holds = state.holders.values();
+                let blocking = holds.filter(|hold| hold.blocks(committer, tables));
+                let Some(until) = blocking.map(|hold| hold.until).max() else {
+                    if let Committer::Distributed(gid) = committer {
+                        state.in_flight.insert(gid, tables);
+                    }
+                    return;
                 };
-                state.waiting.insert(gid, tables);
+                state.waiting.insert(committer, tables);
                 until
             };
-            waiting.get_or_insert_with(|| Waiting(self, gid));
+            waiting.get_or_insert_with(|| Waiting(self, committer));
             let _ = tokio::time::timeout_at(until.into(), changed).await;
         }
     }
 
-    /// Holds `tables` for at most `time`. Returns true once no commit that changes them is in flight, or
-    /// false on timeout.
-    pub async fn hold(&self, holder: u64, tables: TableBits, time: Duration) -> bool {
-        let until = Instant::now() + time;
+    fn expire_holds(&self, state: &mut State) {
+        let now = Instant::now();
+        state.holders.retain(|_, hold| hold.until > now);
+        let mut holds = state.holders.values();
+        let holds_all = holds.any(|hold| hold.commits == HeldCommits::All);
+        self.may_hold_all.store(holds_all, Ordering::SeqCst);
+    }
+
+    /// Takes a hold. Returns true once no distributed commit that changes its tables is in flight, or false
+    /// on timeout.
+    pub async fn hold(&self, request: HoldCommits) -> bool {
+        let holder = request.holder;
+        let hold = Hold {
+            until: Instant::now() + request.time,
+            tables: request.tables,
+            commits: request.commits,
+        };
         loop {
-            let mut changed = std::pin::pin!(self.changed.notified());
-            changed.as_mut().enable();
+            let changed = self.changed.notified();
             {
                 let mut state = self.state();
-                let now = Instant::now();
-                state.holders.retain(|_, (until, _)| *until > now);
-                if now < until && state.admits(holder, tables) {
-                    state.holders.entry(holder).or_insert((until, tables));
+                if state.admits(holder, hold.tables) {
+                    state.holders.entry(holder).or_insert(hold);
                 }
-                if state.holders.contains_key(&holder) && !changes_any(&state.in_flight, tables) {
+                self.expire_holds(&mut state);
+                if state.holders.contains_key(&holder)
+                    && !changes_any(&state.in_flight, hold.tables)
+                {
                     return true;
                 }
             }
-            if tokio::time::timeout_at(until.into(), changed)
+            if tokio::time::timeout_at(hold.until.into(), changed)
                 .await
                 .is_err()
             {
@@ -162,11 +210,25 @@ impl CommitGate {
         }
     }
 
+    /// Waits while this proxy commits a transaction. Returns true if it has succeeded on all its shards.
+    pub(crate) async fn completes(&self, gid: Gid) -> bool {
+        loop {
+            let changed = self.changed.notified();
+            {
+                let state = self.state();
+                if !state.in_flight.contains_key(&gid) {
+                    return state.complete.contains_key(&gid);
+                }
+            }
+            changed.await;
+        }
+    }
+
     /// Releases a hold, and returns the reply that [`ReleaseCommits`] describes.
     pub fn release(&self, mut request: ReleaseCommits) -> Option<Vec<String>> {
         let mut state = self.state();
         // A commit removes an expired hold before it passes, so one that is still here has blocked them all.
-        let (_, held) = state.holders.remove(&request.holder)?;
+        let held = state.holders.remove(&request.holder)?.tables;
         request.in_doubt.retain(|gid| {
             let tables = gid.parse().ok().and_then(|gid| state.tables_of(gid));
             tables.is_some_and(|tables| !tables.intersects(held))
@@ -182,6 +244,7 @@ mod tests {
     use super::*;
     use catalog::{ShardId, TableId};
     use futures_util::FutureExt;
+    use std::time::Duration;
 
     const SHORT: Duration = Duration::from_millis(20);
     const LONG: Duration = Duration::from_secs(60);
@@ -197,6 +260,15 @@ mod tests {
         bits
     }
 
+    fn request(holder: u64, tables: TableBits, time: Duration) -> HoldCommits {
+        HoldCommits {
+            holder,
+            tables,
+            time,
+            commits: HeldCommits::Distributed,
+        }
+    }
+
     fn release(gate: &CommitGate, holder: u64, in_doubt: &[u64]) -> Option<Vec<String>> {
         let in_doubt = in_doubt.iter().map(|n| gid(*n).to_string()).collect();
         gate.release(ReleaseCommits { holder, in_doubt })
@@ -206,28 +278,51 @@ mod tests {
     async fn holders_wait_for_commits_and_commits_for_holders() {
         let gate = Arc::<CommitGate>::default();
         let in_flight = gate.pass(gid(1), ALL).await;
-        assert!(!gate.hold(1, ALL, SHORT).await, "a commit is in flight");
+        assert!(
+            !gate.hold(request(1, ALL, SHORT)).await,
+            "a commit is in flight"
+        );
         drop(in_flight);
-        assert!(gate.hold(2, ALL, LONG).await && gate.hold(3, ALL, LONG).await);
+        assert!(gate.hold(request(2, ALL, LONG)).await && gate.hold(request(3, ALL, LONG)).await);
         for holder in [2, 3] {
             assert!(gate.pass(gid(2), ALL).now_or_never().is_none());
             assert_eq!(release(&gate, holder, &[]), Some(Vec::new()));
         }
         gate.pass(gid(2), ALL).await;
         // A hold that is never released expires, and its holder learns that.
-        let _ = gate.hold(4, ALL, SHORT).await;
+        let _ = gate.hold(request(4, ALL, SHORT)).await;
         gate.pass(gid(3), ALL).await;
         assert_eq!(release(&gate, 4, &[]), None);
     }
 
     #[tokio::test]
+    async fn single_shard_commits_wait_only_for_a_hold_of_all_commits() {
+        let gate = CommitGate::default();
+        let passes = |id| {
+            gate.pass_single_shard(1, table(id))
+                .now_or_never()
+                .is_some()
+        };
+        assert!(gate.hold(request(1, ALL, LONG)).await);
+        assert!(passes(1));
+        let all = HoldCommits {
+            commits: HeldCommits::All,
+            ..request(2, table(1), LONG)
+        };
+        assert!(gate.hold(all).await);
+        assert!(!passes(1) && passes(2));
+        release(&gate, 2, &[]);
+        assert!(passes(1));
+    }
+
+    #[tokio::test]
     async fn a_waiting_commit_precedes_all_holders_but_the_lowest() {
         let gate = Arc::<CommitGate>::default();
-        assert!(gate.hold(4, ALL, LONG).await);
+        assert!(gate.hold(request(4, ALL, LONG)).await);
         let mut commit = std::pin::pin!(gate.pass(gid(1), ALL));
         assert!(commit.as_mut().now_or_never().is_none());
-        assert!(!gate.hold(5, ALL, SHORT).await);
-        assert!(gate.hold(3, ALL, LONG).await);
+        assert!(!gate.hold(request(5, ALL, SHORT)).await);
+        assert!(gate.hold(request(3, ALL, LONG)).await);
         release(&gate, 3, &[]);
         release(&gate, 4, &[]);
         commit.await;
@@ -239,7 +334,7 @@ mod tests {
         drop(gate.pass(gid(1), table(1)).await);
         drop(gate.pass(gid(2), table(2)).await);
         let _in_flight = gate.pass(gid(3), table(2)).await;
-        assert!(gate.hold(1, table(1), LONG).await);
+        assert!(gate.hold(request(1, table(1), LONG)).await);
         gate.pass(gid(4), table(2)).await.end(true);
         assert!(
             gate.pass(gid(5), table(1).union(table(2)))

@@ -16,5 +16,6 @@ pub use commit_lock::CommitLock;
 pub use connections::primary;
 pub use coordinator::{CutCoordinator, CutScope, CutWindow};
 pub use error::CutError;
+pub(crate) use in_doubt::committed_among;
 pub use membership::ProxyMembership;
 pub use positions::{CutPositions, PositionReader};

@@ -24,6 +24,7 @@ pub mod manual_resolution;
 mod mode;
 pub mod one_phase;
 pub mod orphans;
+pub mod read_validation;
 pub mod recovery_service;
 pub mod restricted_tables;
 pub mod undo;

@@ -550,7 +550,7 @@ pub(crate) async fn list(
     Ok((prepared(conn).await?, recovery::list(conn, shard).await?))
 }
 
-async fn prepared(conn: &mut ServerConn) -> Result<Vec<Xid>, ShardError> {
+pub(crate) async fn prepared(conn: &mut ServerConn) -> Result<Vec<Xid>, ShardError> {
     let rows = conn.prepared_branches().await?;
     let read = |[format, len, data]: &[String; 3]| Xid::read(format, len, data);
     Ok(rows.iter().filter_map(read).collect())

@@ -16,6 +16,7 @@ mod cascade_locks;
 mod cascade_update;
 mod column;
 mod compensation;
+pub mod compensation_records;
 mod constraint_checks;
 pub mod driver;
 mod entry;

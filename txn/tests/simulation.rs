@@ -1,10 +1,12 @@
 //! Simulates commits on model shards that lose requests and responses, crash and fail over, while proxies die
-//! and others run recovery. `SHARDWRIGHT_SEEDS=10000 cargo test -p shardwright-txn` runs more seeds. A
-//! failing seed is printed, and `SHARDWRIGHT_SEED=n` runs it alone.
+//! and others run recovery, and other transactions lock and read.
+//! `SHARDWRIGHT_SEEDS=10000 cargo test -p shardwright-txn` runs more seeds. A failing seed is printed, and
+//! `SHARDWRIGHT_SEED=n` runs it alone.
 
 mod model;
 
 use catalog::ShardId;
+use model::reader::Reader;
 use model::{Bug, Delivery, Mode, Random, Shards};
 use shard::Decision;
 use std::time::Duration;
@@ -14,6 +16,8 @@ use txn::{Gid, Xid};
 
 const SHARDS: u32 = 4;
 const TRANSACTIONS: u32 = 12;
+const STALE_READ: &str = "a read after a lock has missed its previous holder";
+const ABORTED_READ: &str = "a transaction has committed on the undone branch";
 
 /// How far the proxy has got with a COMMIT.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -243,13 +247,63 @@ fn recover(recovery: &mut BranchTracker, shards: &mut Shards, random: &mut Rando
     }
 }
 
+/// Perhaps begins a reader, and lets some of the others send a request.
+fn advance_readers(readers: &mut Vec<Reader>, shards: &mut Shards, random: &mut Random) {
+    shards.tick();
+    if random.below(8) == 0 {
+        let locked = ShardId(random.below(SHARDS));
+        readers.push(Reader::begin(locked, ShardId(random.below(SHARDS)), shards));
+    }
+    for reader in readers.iter_mut().filter(|reader| !reader.is_over()) {
+        if random.below(2) == 0 {
+            reader.advance(shards);
+        }
+    }
+}
+
+/// Checks that a reader ends, has seen its lock's previous holders, and has committed on nothing undone.
+fn finish_reader(
+    mut reader: Reader,
+    all: &[Transaction],
+    shards: &mut Shards,
+) -> Result<(), String> {
+    const REQUESTS_MAX: u32 = 10;
+    for _ in 0..REQUESTS_MAX {
+        if !reader.is_over() {
+            shards.tick();
+            reader.advance(shards);
+        }
+    }
+    if !reader.is_over() {
+        return Err("a reader still waits after recovery".to_string());
+    }
+    for holder in all.iter().filter(|t| reader.predecessors.contains(&t.gid)) {
+        let gid = holder.gid;
+        let had_lock =
+            holder.changed.contains(&reader.locked) || holder.locked.contains(&reader.locked);
+        let has_changed =
+            holder.changed.contains(&reader.read) && shards.times(gid, reader.read) > 0;
+        let is_missed = reader
+            .snapshot
+            .as_ref()
+            .is_some_and(|seen| !seen.contains(&gid));
+        if had_lock && has_changed && is_missed {
+            return Err(format!("{STALE_READ} {gid}"));
+        }
+    }
+    let undone = reader.committed_on_undone(shards);
+    undone.map_or(Ok(()), |xid| Err(format!("{ABORTED_READ} {xid}")))
+}
+
 fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
     let mut random = Random::new(seed);
     let mut shards = Shards::new(mode, bug);
     let mut recoveries = [BranchTracker::default(), BranchTracker::default()];
     let begin = |n| Transaction::begin(n, mode, &mut random, &mut shards);
     let mut all: Vec<Transaction> = (0..TRANSACTIONS).map(begin).collect();
+    let mut readers = Vec::new();
     while all.iter().any(|t| !t.is_over()) {
+        advance_readers(&mut readers, &mut shards, &mut random);
         match random.below(24) {
             0 => {
                 let which = random.below(2) as usize;
@@ -280,7 +334,10 @@ fn run(seed: u64, mode: Mode, bug: Option<Bug>) -> Result<(), String> {
     if left > 0 {
         return Err(format!("{left} branches are still prepared"));
     }
-    all.iter().try_for_each(|t| t.check(&shards))
+    all.iter().try_for_each(|t| t.check(&shards))?;
+    readers
+        .into_iter()
+        .try_for_each(|reader| finish_reader(reader, &all, &mut shards))
 }
 
 fn number(name: &str) -> Option<u64> {
@@ -288,7 +345,7 @@ fn number(name: &str) -> Option<u64> {
 }
 
 #[test]
-fn commits_are_atomic_under_faults() {
+fn commits_are_atomic_and_isolated_under_faults() {
     let seeds = match number("SHARDWRIGHT_SEED") {
         Some(one) => one..one + 1,
         None => 0..number("SHARDWRIGHT_SEEDS").unwrap_or(1000),
@@ -323,5 +380,26 @@ fn simulation_detects_injected_bugs() {
     ] {
         let found = (0..2000).find(|seed| run(*seed, mode, Some(bug)).is_err());
         assert!(found.is_some(), "{mode:?} {bug:?}");
+    }
+}
+
+#[test]
+fn simulation_fails_without_each_rule_for_reads() {
+    for (mode, bug, anomaly) in [
+        (Mode::Xa, Bug::ReadsWithoutWaiting, STALE_READ),
+        (Mode::Compensating, Bug::ReadsWithoutWaiting, STALE_READ),
+        (Mode::Mixed, Bug::ReadsWithoutWaiting, STALE_READ),
+        (
+            Mode::Compensating,
+            Bug::CommitsWithoutValidating,
+            ABORTED_READ,
+        ),
+        (Mode::Compensating, Bug::ForgetsCompensations, ABORTED_READ),
+    ] {
+        let found = (0..2000).find_map(|seed| run(seed, mode, Some(bug)).err());
+        assert!(
+            found.as_ref().is_some_and(|what| what.starts_with(anomaly)),
+            "{mode:?} {bug:?}: {found:?}"
+        );
     }
 }

@@ -5,7 +5,7 @@ use crate::{Catalog, TableName};
 /// Maximum length of a list of names.
 const LIST_BYTES_MAX: usize = 4_096;
 
-fn items(list: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|i| !i.is_empty())
 }
 

@@ -6,12 +6,13 @@
 
 use crate::index_job::IndexCommand;
 use crate::job::Effect;
+use crate::settings::CONSISTENT_READ_USERS;
 use crate::{Catalog, Change, Command, Rejected};
 
 /// The format of a catalog to which no command has been applied yet.
 pub const NO_FORMAT: u32 = 0;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 8;
+pub const LATEST_FORMAT: u32 = 9;
 /// The oldest format that this version reads, and that a version beside it must support.
 pub const OLDEST_FORMAT: u32 = 6;
 
@@ -74,6 +75,7 @@ impl Command {
                 7
             }
             Command::Stream(_) => 8,
+            Command::Set { name, .. } if name == CONSISTENT_READ_USERS => 9,
             Command::AsJobOwner { command, .. } => command.format(),
             Command::StartReshard(job) if job.objects.is_some() => 7,
             Command::JobSteps(steps) => steps

@@ -8,6 +8,8 @@ pub use overrides::{FROM_FILE, OVERRIDES};
 use crate::dml_audit::{is_table_list, is_user_list};
 use crate::{Catalog, Rejected};
 
+pub(crate) const CONSISTENT_READ_USERS: &str = "consistent_read_users";
+
 /// The type and valid values of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SettingKind {
@@ -135,6 +137,12 @@ const SETTINGS: &[Setting] = &[
         "Commit protocol of distributed transactions. auto is compensating if the shards are MariaDB and \
          the catalog has a replica, otherwise xa.",
     ),
+    Setting {
+        name: CONSISTENT_READ_USERS,
+        kind: SettingKind::Users,
+        default: "",
+        help: "SQL users whose sessions default to shardwright_consistent_read = ON; * for all users.",
+    },
     choice(
         "undo_log_setup",
         &["auto", "ahead", "on_demand"],
@@ -270,6 +278,12 @@ impl Catalog {
     pub fn integer_setting(&self, name: &str) -> u64 {
         let value = self.setting(name).and_then(|value| value.parse().ok());
         value.unwrap_or(0)
+    }
+
+    /// Returns true if the sessions of the user with this name default to consistent reads.
+    pub fn has_consistent_reads(&self, user: &str) -> bool {
+        let users = self.setting(CONSISTENT_READ_USERS).unwrap_or_default();
+        crate::dml_audit::items(users).any(|name| name == "*" || name == user)
     }
 
     /// Returns the cluster's value for a configuration key, if it overrides the proxies' files.

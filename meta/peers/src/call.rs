@@ -14,8 +14,8 @@ mod sessions;
 mod statistics;
 
 pub use commits::{
-    CommitsRequest, HoldCommits, LockCommits, LockStage, ReleaseCommits, UnlockCommits,
-    WriteGateBusy,
+    CommitsRequest, HeldCommits, HoldCommits, LockCommits, LockStage, ReleaseCommits,
+    UnlockCommits, WriteGateBusy,
 };
 pub use counters::{
     Counters, CountersRequest, FAILING_TASK, IDLE_TRANSACTION_S, POOL_STATES, UNORDERED_IDS,

@@ -120,6 +120,31 @@ area! {
     SnapshotUnavailable { why: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
         "Cannot take a consistent snapshot of all shards: {why}; retry the transaction";
 
+    /// A READ COMMITTED transaction must read the tables that it has changed on its own connections, which
+    /// keep no snapshot. Commits are then paused during the query, for at most
+    /// `transactions.snapshot_hold_ms`.
+    ConsistentReadTooSlow = ER_LOCK_WAIT_TIMEOUT, Aborted, No:
+        "The query took longer than transactions.snapshot_hold_ms, so its result may not be consistent; \
+         run it before the transaction's writes, outside the transaction, or under REPEATABLE READ";
+
+    /// A read after a lock waits until the lock's previous holder is visible on every shard, and a session
+    /// waits for its own last commit. The limit is `transactions.snapshot_wait_ms`.
+    EarlierCommitUnfinished { gid: String, shard: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
+        "The statement must wait for transaction {gid}, which has not finished on shard {shard} \
+         (SHOW GLOBAL TRANSACTIONS); retry the transaction";
+
+    /// In `compensating` mode, a transaction cannot commit if what it read under a lock, or as the source of
+    /// a write, may be undone. The check is by table and shard, not by row.
+    ReadUndone { shard: String } = ER_LOCK_DEADLOCK, Aborted, Transaction:
+        "The transaction was rolled back on every shard: it may have read changes on shard {shard} of a \
+         transaction that is in doubt or was undone (SHOW GLOBAL TRANSACTIONS); retry the transaction";
+
+    /// In `compensating` mode, a procedure or CREATE TABLE ... SELECT commits on its shard before the proxy
+    /// can check what it has read.
+    CommittedOnUnconfirmedRead = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
+        "The statement has committed, but it may have read changes of a transaction that is in doubt or was \
+         undone; check the data that it wrote, and do not simply repeat it";
+
     /// SHOW MASTER STATUS and FLUSH TABLES WITH READ LOCK wait until the change stream has every commit.
     StreamEndUnknown { why: String } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
         "Cannot determine the change stream's position: {why}; see `shardctl stream status`";

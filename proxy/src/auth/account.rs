@@ -6,7 +6,7 @@
 
 use crate::process_state::Shared;
 use crate::session::ExecError;
-use crate::session::client_state::ClientState;
+use crate::session::client_state::{ClientState, ConsistentRead};
 use crate::worker::Worker;
 use catalog::{Catalog, Grants, Privilege};
 use router::analyze::scope::is_system_schema;
@@ -40,6 +40,11 @@ impl ClientState {
         let user = catalog.users.get(&self.user.key);
         let user = user.filter(|_| self.user.is_catalog_user());
         self.reads.of_user = user.map(|u| u.reads).unwrap_or_default();
+        self.default_consistent_read = if catalog.has_consistent_reads(&self.user.name) {
+            ConsistentRead::On
+        } else {
+            ConsistentRead::Auto
+        };
         self.account_epoch = Some(catalog.epoch);
     }
 

@@ -11,6 +11,7 @@ use crate::exec::backend::request::{Bulk, Request};
 use crate::exec::session_state::prepare_context;
 use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::exec::transaction::cross_shard_write::add_info;
+use crate::exec::transaction::read_isolation;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::{Conditions, Path};
 use crate::session::prepared_statements::ClientStatement;
@@ -122,7 +123,8 @@ async fn on_one_shard(
         rows: rows.to_vec(),
     }));
     let s = &mut **session.with_write_set(run.plan.changes.clone());
-    leased::write(s, shard, &request, run).await
+    let write = async |session: &mut Session| leased::write(session, shard, &request, run).await;
+    read_isolation::run_wrapped(s, run, write).await
 }
 
 /// Totals over all executions of the command.

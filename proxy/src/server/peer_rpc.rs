@@ -44,9 +44,9 @@ impl CallHandler for RpcHandler {
                 (PeerCall::Commits(request), Some(s)) => {
                     PeerReply::Commits(s.recovery.local.reply(request))
                 }
-                (PeerCall::HoldCommits(h), Some(s)) => {
-                    let time = h.time.min(s.transactions.snapshot_hold());
-                    PeerReply::HoldCommits(s.commits.hold(h.holder, h.tables, time).await)
+                (PeerCall::HoldCommits(mut h), Some(s)) => {
+                    h.time = h.time.min(s.transactions.snapshot_hold());
+                    PeerReply::HoldCommits(s.commits.hold(h).await)
                 }
                 (PeerCall::ReleaseCommits(r), Some(s)) => {
                     PeerReply::ReleaseCommits(s.commits.release(r))

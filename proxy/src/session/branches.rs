@@ -2,8 +2,10 @@
 
 mod coordinator;
 mod failover;
+mod read_checks;
 mod replicas;
 mod statement_failure;
+mod suspension;
 mod warm_up;
 
 use super::branch::{Branch, Pins};
@@ -32,6 +34,7 @@ use std::rc::{Rc, Weak};
 use std::time::Instant;
 use txn::TransactionMode;
 use txn::commit::BranchWork;
+use txn::read_validation::ReadTracker;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// The shard connections of a session, and its transaction.
@@ -49,6 +52,11 @@ pub(crate) struct Branches {
     /// SET TRANSACTION characteristics for the next transaction.
     pub next: Option<NextTransaction>,
     pub transaction_size: TransactionSize,
+    /// Where the session has locked and read rows.
+    pub reads: ReadTracker,
+    validations: read_checks::Validations,
+    /// The client's transaction, while one of its reads runs in another.
+    suspended: Option<Box<Branches>>,
     pub write_steps: StepCounter,
     /// The catalog epoch at which the open transaction began on a server, or the next one will.
     pub transaction_epoch: u64,
@@ -363,6 +371,10 @@ impl Branches {
             self.check_variables(Some(shard))?;
         }
         client.info.position.add_shard(shard);
+        if let Some(reads) = client.statement.reads {
+            self.await_commits(worker, client, &[shard], reads).await?;
+            self.reads.visit(shard, reads, Instant::now());
+        }
         let xid = self.enlist(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);
         if client.database.is_virtual()

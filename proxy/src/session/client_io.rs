@@ -75,6 +75,8 @@ pub(crate) struct ClientIo {
     filter: Option<Box<ColumnsFilter>>,
     /// Sequence number of the next outgoing packet.
     pub seq: u8,
+    /// The position of the packet that ends the statement's rows, while it can still be replaced.
+    pub rows_end: Option<OutputMark>,
     /// The negotiated capability flags.
     pub capabilities: u64,
     /// This connection's reservation in the process-wide buffer budget.
@@ -108,6 +110,7 @@ impl ClientIo {
             compression: None,
             filter: None,
             seq: 0,
+            rows_end: None,
             capabilities: 0,
             share,
             bytes: (0, 0),
@@ -323,6 +326,7 @@ impl ClientIo {
     pub(crate) fn rewind(&mut self, mark: OutputMark) {
         self.out.truncate(mark.offset);
         self.seq = mark.seq;
+        self.rows_end = None;
     }
 
     /// Queues bytes that are already framed as packets.
@@ -401,6 +405,7 @@ impl ClientIo {
 
     /// Writes the queue to the socket.
     pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.rows_end = None;
         let buf = if self.is_plain() {
             &mut self.out
         } else {

@@ -35,7 +35,7 @@ pub(crate) enum ConsistentRead {
     /// Cross-shard aggregates, under autocommit or at the start of a REPEATABLE READ transaction.
     #[default]
     Auto,
-    /// All transactions and all cross-shard autocommit reads.
+    /// All plain reads.
     On,
 }
 
@@ -58,11 +58,6 @@ impl ConsistentRead {
             Self::On => "ON",
         }
     }
-
-    /// Returns true if every read needs a consistent snapshot.
-    pub(crate) fn is_on(self) -> bool {
-        self == Self::On
-    }
 }
 
 /// A session's settings for distributed transactions.
@@ -71,7 +66,7 @@ pub(crate) struct TransactionChoice {
     /// SET shardwright_transaction_mode.
     pub mode: Option<TransactionMode>,
     /// SET shardwright_consistent_read.
-    pub consistent_read: ConsistentRead,
+    pub consistent_read: Option<ConsistentRead>,
     /// The id of the last distributed transaction that committed or tried to.
     pub last_gid: Option<Gid>,
 }
@@ -134,6 +129,8 @@ pub(crate) struct ClientState {
     pub transactions: TransactionChoice,
     /// The transaction mode for sessions that have not set one.
     pub default_mode: TransactionMode,
+    /// The user's default for `shardwright_consistent_read`.
+    pub default_consistent_read: ConsistentRead,
     /// Where the session's reads run.
     pub reads: ReadChoice,
     /// SET shardwright_query_plan.
@@ -218,6 +215,23 @@ impl ClientState {
     pub(crate) fn transaction_mode(&self, worker: &Worker) -> TransactionMode {
         let mode = self.transactions.mode.unwrap_or(self.default_mode);
         mode.effective(&worker.catalog(), worker.flavor.get())
+    }
+
+    /// Returns true if the session must expect provisional commits: its own mode, its proxy's or the
+    /// cluster's is `compensating`.
+    pub(crate) fn expects_compensations(&self, worker: &Worker, catalog: &Catalog) -> bool {
+        let flavor = worker.flavor.get();
+        let defaults = [TransactionMode::Auto, self.default_mode];
+        let mut modes = defaults.into_iter().chain(self.transactions.mode);
+        flavor.mariadb
+            && modes.any(|mode| mode.effective(catalog, flavor) == TransactionMode::Compensating)
+    }
+
+    /// Returns the value of `shardwright_consistent_read`.
+    pub(crate) fn consistent_read(&self) -> ConsistentRead {
+        self.transactions
+            .consistent_read
+            .unwrap_or(self.default_consistent_read)
     }
 
     /// Returns the context for planning the session's statements.

@@ -14,6 +14,7 @@ use sql::Lexed;
 use std::cell::{Cell, LazyCell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
+use txn::read_validation::StatementReads;
 use txn::write_gate::WritePermit;
 
 /// A longer comment is not searched for tags.
@@ -42,6 +43,12 @@ pub(crate) struct StatementContext {
     pub time: OnceCell<Option<String>>,
     /// The tables that the innermost running statement may modify; `Session::with_write_set` scopes it.
     pub write_set: RefCell<WriteSet>,
+    /// How the innermost running statement reads rows, if other transactions' commits can matter to it.
+    pub reads: Option<StatementReads>,
+    /// The statement has waited for the previous holders of its transaction's locks.
+    pub has_awaited_commits: Cell<bool>,
+    /// A cut protects the statement, so its inputs need none.
+    pub has_cut: bool,
     /// Size of one row image, if the statement is undo-logged.
     pub image_bytes: Cell<u64>,
     /// Interrupts a multi-step statement without losing its branches.

@@ -38,6 +38,7 @@ impl Session {
         }
         // A statement that was cancelled may not have cleaned up.
         self.branches.discard_broadcast();
+        self.branches.resume().await;
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.ids.end_statement();
@@ -46,6 +47,10 @@ impl Session {
             self.client.reads.last_write = Some(std::time::Instant::now());
         }
         self.branches.has_written &= self.branches.in_transaction();
+        if !self.branches.in_transaction() {
+            self.branches.forget_reads();
+        }
+        self.io.rows_end = None;
         self.publish();
         self.record(&done);
         let image_bytes = self.client.statement.image_bytes.get();

@@ -16,7 +16,7 @@ pub(crate) struct OpenTransaction {
     pub gid: Option<Gid>,
     /// The commit mode, fixed when a second shard is used.
     pub mode: Option<TransactionMode>,
-    /// The proxy opened the transaction for one autocommit read, and the client does not see it.
+    /// The proxy opened the transaction for one autocommit statement, and the client does not see it.
     pub is_hidden: bool,
     /// Tables in which the transaction has moved rows to other shards.
     pub moved: TableBits,
@@ -77,7 +77,7 @@ impl Transaction {
         }
     }
 
-    /// Returns true if the proxy opened the transaction for an autocommit read.
+    /// Returns true if the proxy opened the transaction for an autocommit statement.
     pub(crate) fn is_hidden(&self) -> bool {
         self.open().is_some_and(|o| o.is_hidden)
     }

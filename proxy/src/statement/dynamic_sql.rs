@@ -6,7 +6,7 @@ use crate::epoch_tracker::EpochGuard;
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::dispatch::admission::{Executor, check_safe_update};
-use crate::exec::transaction::procedure_check;
+use crate::exec::transaction::{procedure_check, read_isolation};
 use crate::session::branch::Branch;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
@@ -188,7 +188,11 @@ pub(super) async fn execute_prepared(
         flags.sets_last_insert_id |= plan.flags.sets_last_insert_id;
     }
     let request = leased::request(session, run);
-    leased::run_request(session, shard, request, None, flags, run).await
+    let plan = used.as_ref().map_or(run.plan, |(_, plan)| plan);
+    let execute = async |session: &mut Session| {
+        leased::run_request(session, shard, request, None, flags, run).await
+    };
+    read_isolation::run_wrapped(session, Run { plan, ..run }, execute).await
 }
 
 /// Revalidates a statement prepared on a shard against the current catalog and privileges: its table may have

@@ -5,9 +5,11 @@ use crate::exec::dispatch::admission::{Executor, check_safe_update};
 use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::session_state::statement_variables::{cache_values, run_with_variables};
 use crate::exec::system::stream_variables;
+use crate::exec::transaction::read_isolation;
 use crate::exec::{Run, any_shard};
 use crate::session::{ExecError, ExecResult, Session};
 use crate::worker::text_caches::Assigned;
+use catalog::ShardId;
 use errors::PrepareError;
 use router::{Local, Operator, Plan};
 use shard::commands::variable_literals::system_variables;
@@ -40,17 +42,24 @@ pub(super) async fn run(
             check_safe_update(&session.worker, &plan.changes)?;
             let s = &mut **session.with_write_set(plan.changes.clone());
             // Send the whole text, with the inner statement's requirements for the connection.
-            let done = leased::run(s, shard, None, Run { plan, ..run }).await?;
-            if !plan.flags.stored_code
-                && let Some(branch) = s.branches.get(shard)
-            {
-                // The server has restored the variables.
-                branch.conn()?.mark_state_known();
-            }
-            Ok(done)
+            let whole = async |session: &mut Session| {
+                run_on_shard(session, shard, Run { plan, ..run }).await
+            };
+            read_isolation::run_wrapped(s, inner, whole).await
         }
         _ => with_variables(session, at, run, inner, statement).await,
     }
+}
+
+async fn run_on_shard(session: &mut Session, shard: ShardId, run: Run<'_>) -> ExecResult {
+    let done = leased::run(session, shard, None, run).await?;
+    if !run.plan.flags.stored_code
+        && let Some(branch) = session.branches.get(shard)
+    {
+        // The server has restored the variables.
+        branch.conn()?.mark_state_known();
+    }
+    Ok(done)
 }
 
 /// Runs the statement with the variables set on the session, so that they apply on every shard it uses.

@@ -4,6 +4,7 @@
 //! The analysis is conservative: an unrecognized statement depends on everything.
 
 mod point_lookup;
+pub(crate) mod required_key;
 
 use crate::analyze::context::PlanContext;
 use crate::analyze::scope::is_system_schema;
@@ -143,6 +144,15 @@ pub(crate) fn changes_one_row(table: &Table, text: &[u8], tokens: &[Token]) -> b
     at.is_some_and(|at| point_lookup::has_whole_key(table, &equalities(text, &tokens[at + 1..])))
 }
 
+/// Consumes `[[database.]table.]column = value`.
+fn equality(cursor: &mut Cursor<'_>) -> Option<(String, Token)> {
+    let column = cursor.column_name()?;
+    cursor.expect_op(Op::Eq)?;
+    cursor.eat_op(Op::Minus);
+    let value = cursor.next()?;
+    (value.is_literal() || value.kind == TokenKind::Param).then_some((column, value))
+}
+
 /// The columns and value tokens of a condition of the form `column = value AND ...`; empty for any other
 /// form.
 fn equalities(text: &[u8], condition: &[Token]) -> Vec<(String, Token)> {
@@ -158,14 +168,6 @@ fn equalities(text: &[u8], condition: &[Token]) -> Vec<(String, Token)> {
         }
     }
 
-    /// Consumes `[[database.]table.]column = value`.
-    fn equality(cursor: &mut Cursor<'_>) -> Option<(String, Token)> {
-        let column = cursor.column_name()?;
-        cursor.expect_op(Op::Eq)?;
-        cursor.eat_op(Op::Minus);
-        let value = cursor.next()?;
-        (value.is_literal() || value.kind == TokenKind::Param).then_some((column, value))
-    }
     Vec::new()
 }
 

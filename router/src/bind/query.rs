@@ -22,6 +22,11 @@ impl ImpossibleConditions {
 }
 
 impl QueryPlan {
+    /// True if a server would not read the sharded tables, as with `LIMIT 0` or `WHERE 1 = 0`.
+    pub fn is_impossible(&self, args: &Args<'_>) -> bool {
+        matches!(&self.target, Target::Keyed { impossible: Some(conditions), .. } if conditions.hold(args))
+    }
+
     /// Chooses the first operator that the execution has not ruled out, or refuses the statement.
     pub fn route(&self, cx: &RouteContext<'_>) -> Result<Operator, Refusal> {
         let operator = self.by_tracking(cx)?;

@@ -12,7 +12,7 @@ use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 /// The system tables. Creating them is idempotent, because two proxies may start at once.
 const TABLES: [&str; 8] = [
     // The coordinator's decision on a distributed transaction; the first insert wins.
@@ -63,6 +63,20 @@ const MARKER_TABLE: &str = "CREATE TABLE IF NOT EXISTS shardwright_sys.stream_ma
         participants VARBINARY(16384) NOT NULL,
         PRIMARY KEY (id, kind)
      ) ENGINE=InnoDB STATS_AUTO_RECALC=0";
+/// What validates reads in mode `compensating`, which only MariaDB has.
+const READ_VALIDATION: [&str; 2] = [
+    // The set of changed tables. Older proxies do not fill it, so the default is all tables.
+    "ALTER TABLE shardwright_sys.provisional
+        ADD COLUMN IF NOT EXISTS table_bits BIGINT UNSIGNED NOT NULL DEFAULT 18446744073709551615",
+    // Recent compensations. `ended` is set, in UTC, after the compensation has committed.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.compensated (
+        gid BINARY(16) NOT NULL PRIMARY KEY,
+        table_bits BIGINT UNSIGNED NOT NULL,
+        ended DATETIME(6) NOT NULL DEFAULT '9999-12-31',
+        KEY ended (ended, table_bits)
+    ) ENGINE=InnoDB",
+];
+
 const MISSING: [u16; 2] = [ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR];
 
 /// Returns an SQL expression for the name of an internal named lock. Clients can take named locks too and
@@ -103,7 +117,9 @@ impl ManagementConn {
         let database = "CREATE DATABASE IF NOT EXISTS shardwright_sys CHARACTER SET utf8mb4";
         self.conn.run(database).await?;
         let markers = self.conn.has(Capability::Binlog).then_some(MARKER_TABLE);
-        for sql in TABLES.into_iter().chain(markers) {
+        let can_compensate = self.conn.can_compensate();
+        let validation = READ_VALIDATION.into_iter().filter(|_| can_compensate);
+        for sql in TABLES.into_iter().chain(markers).chain(validation) {
             self.conn.run(sql).await?;
         }
         let sql = format!("INSERT IGNORE INTO shardwright_sys.version VALUES ({VERSION})");
@@ -233,6 +249,10 @@ impl ManagementConn {
             ("CREATE TEMPORARY TABLES", "*"),
         ] {
             let sql = format!("GRANT {privileges} ON shardwright_sys.{table} TO {account}");
+            self.conn.run(&sql).await?;
+        }
+        if self.conn.can_compensate() {
+            let sql = format!("GRANT SELECT, UPDATE ON shardwright_sys.compensated TO {account}");
             self.conn.run(&sql).await?;
         }
         if !self.mariadb {

@@ -80,14 +80,25 @@ impl ServerConn {
         Ok(rows.into_iter().flatten().collect())
     }
 
+    /// Returns true if the server can have provisional commits.
+    pub fn can_compensate(&self) -> bool {
+        self.has(Capability::UndoLog) && sql::Flavor::from_version(&self.version).mariadb
+    }
+
     /// Returns true if the connection's changes are undo-logged.
     pub fn is_undo_logged(&self) -> bool {
         matches!(self.begun, TransactionKind::UndoLogged(_))
     }
 
     /// Queues a COMMIT together with the record that marks it as provisional.
-    pub(super) async fn put_provisional_commit(&mut self, gid: &str) -> Result<(), ShardError> {
-        let note = format!("INSERT INTO shardwright_sys.provisional (gid) VALUES (X'{gid}')");
+    pub(super) async fn put_provisional_commit(
+        &mut self,
+        gid: &str,
+        table_bits: u64,
+    ) -> Result<(), ShardError> {
+        let note = format!(
+            "INSERT INTO shardwright_sys.provisional (gid, table_bits) VALUES (X'{gid}', {table_bits})"
+        );
         self.plan_as_committer(Section::Request, &[&note], Some(STOP_UNDO_LOGGING));
         self.put_query(b"COMMIT").await
     }

@@ -60,18 +60,27 @@ impl ServerConn {
         };
         let start = format!("XA START {xid}{snapshot}");
         self.plan(Section::Transaction, &start, Effect::Branch(xid.clone()));
-        if begin.snapshot && is_native {
-            // The first plain SELECT creates the snapshot; DO and SET would lock what they read. The
-            // session's max_join_size and sql_select_limit must not prevent the read.
-            let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
-                        SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
-                        LIMIT 1 INTO @shardwright_snapshot";
-            self.plan_as_committer(Section::Transaction, &[read], None);
-            self.plan_use_after_role();
+        if begin.snapshot {
+            self.plan_snapshot();
         }
         for name in savepoints {
             self.plan_transaction_savepoint(name);
         }
+    }
+
+    /// Plans a read that starts the snapshot of the open or planned transaction. Other engines than MySQL
+    /// and MariaDB start it with the transaction's first statement.
+    pub fn plan_snapshot(&mut self) {
+        if !self.has(Capability::NativeSql) {
+            return;
+        }
+        // The first plain SELECT creates the snapshot; DO and SET would lock what they read. The session's
+        // max_join_size and sql_select_limit must not prevent the read.
+        let read = "/*M! SET STATEMENT sql_big_selects = 1 FOR */ \
+                    SELECT /*+ SET_VAR(sql_big_selects = 1) */ COUNT(*) FROM shardwright_sys.snapshot \
+                    LIMIT 1 INTO @shardwright_snapshot";
+        self.plan_as_committer(Section::Transaction, &[read], None);
+        self.plan_use_after_role();
     }
 
     /// Plans statements on the system tables under the commit role, followed by the optional assignment
@@ -100,9 +109,11 @@ impl ServerConn {
         }
     }
 
-    /// Sends the statements that prepare the branch, without waiting for the response.
+    /// Sends the statements that prepare the branch, without waiting for the response. A provisional
+    /// commit records `table_bits`, the set of changed tables.
     pub async fn send_prepare(
         &mut self,
+        table_bits: u64,
         markers: Option<&CommitMarkers>,
     ) -> Result<(), ShardError> {
         // The branch's first write was never sent, so it has no changes.
@@ -122,7 +133,9 @@ impl ServerConn {
                 let prepare = format!("XA PREPARE {xid}");
                 self.put_query(prepare.as_bytes()).await?;
             }
-            TransactionKind::UndoLogged(gid) => self.put_provisional_commit(&gid).await?,
+            TransactionKind::UndoLogged(gid) => {
+                self.put_provisional_commit(&gid, table_bits).await?
+            }
             // This transaction cannot be prepared, so the commit must not rely on it.
             _ if self.in_transaction && !is_unwritten => {
                 return Err(self.broken(

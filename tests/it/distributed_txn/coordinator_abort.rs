@@ -7,6 +7,7 @@ mod condition_handlers;
 mod foreign_keys;
 mod global_row_lock;
 mod lock_bypass;
+mod read_validation;
 mod session_variables;
 mod statements;
 mod stored_code;

@@ -1,22 +1,22 @@
-//! The anomalies that each isolation level prevents across shards, as listed in docs/guides/transactions.md.
-//! Possible anomalies are demonstrated too, so that the table there stays accurate. Differences between
-//! transaction modes during COMMIT are tested in `distributed_txn/coordinator_abort/anomalies.rs`.
+//! Snapshots across shards, transaction characteristics, and the separation of sessions.
 
 use crate::distributed_txn::coordinator_abort::{MODES, two_sessions_at};
-use crate::harness::cluster::{Cluster, connect, database, error_of, shared};
+use crate::harness::cluster::{Cluster, connect, connect_as, database, error_of, shared};
 use crate::harness::module_cluster::ModuleCluster;
-use crate::harness::wait::{DEADLINE, eventually};
+use crate::harness::wait::{DEADLINE, eventually, within_deadline};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use wire::caps::{SERVER_STATUS_IN_TRANS, SERVER_STATUS_IN_TRANS_READONLY};
 
-const LEVELS: [&str; 3] = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+const ON: &str = "SET shardwright_consistent_read = ON";
+const READ_COMMITTED: &str = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
 
-/// Opens two sessions on a separate cluster, because neither shared one is meant for both modes.
+/// A separate cluster, because neither shared one is meant for both modes.
+static CLUSTER: ModuleCluster = ModuleCluster::new(|| Cluster::start("isolation", 2, &[]));
+
 async fn two_sessions(mode: &str) -> [Conn; 2] {
-    static CLUSTER: ModuleCluster = ModuleCluster::new(|| Cluster::start("isolation", 2, &[]));
     two_sessions_at(&CLUSTER.get(), mode).await
 }
 
@@ -34,138 +34,11 @@ async fn run(c: &mut Conn, list: &[&str]) {
     }
 }
 
-async fn begin(c: &mut Conn, level: &str) {
-    let level = format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
-    run(c, &[&level, "BEGIN"]).await;
-}
-
-async fn value(c: &mut Conn, id: u32) -> u32 {
-    let sql = format!("SELECT v FROM t WHERE id = {id}");
-    c.query_first(sql).await.unwrap().unwrap()
-}
-
 async fn sum(c: &mut Conn) -> u32 {
     c.query_first("SELECT SUM(v) FROM t")
         .await
         .unwrap()
         .unwrap()
-}
-
-#[tokio::test]
-async fn no_dirty_reads_or_dirty_writes() {
-    for (mode, level) in in_each_mode(&LEVELS[..2]) {
-        let [mut a, mut b] = two_sessions(mode).await;
-        run(&mut a, &["BEGIN", "UPDATE t SET v = 1"]).await;
-        begin(&mut b, level).await;
-        assert_eq!(
-            sum(&mut b).await,
-            0,
-            "{level}: aborted or intermediate read"
-        );
-        run(&mut b, &["SET innodb_lock_wait_timeout = 0"]).await;
-        for sql in ["UPDATE t SET v = 2", "UPDATE t SET v = 2 WHERE id = 2"] {
-            assert_eq!(error_of(&mut b, sql).await.0, 1205, "{level}: dirty write");
-        }
-        run(&mut a, &["ROLLBACK"]).await;
-        assert_eq!(sum(&mut b).await, 0);
-    }
-}
-
-#[tokio::test]
-async fn repeatable_read_prevents_fuzzy_reads_and_phantoms() {
-    for (mode, (level, after)) in in_each_mode(&[("READ COMMITTED", 12), ("REPEATABLE READ", 0)]) {
-        let [mut a, mut b] = two_sessions(mode).await;
-        begin(&mut a, level).await;
-        assert_eq!(sum(&mut a).await, 0);
-        // Change a row and insert a row on each shard.
-        let changes = [
-            "UPDATE t SET v = 1",
-            "INSERT INTO t VALUES (10, 5), (20, 5)",
-        ];
-        run(&mut b, &changes).await;
-        assert_eq!(sum(&mut a).await, after, "{level}");
-        run(&mut a, &["COMMIT"]).await;
-        assert_eq!(sum(&mut a).await, 12);
-    }
-}
-
-#[tokio::test]
-async fn preventing_cross_shard_read_skew_needs_a_snapshot_or_serializable() {
-    for mode in MODES {
-        read_skew(mode).await;
-    }
-}
-
-async fn read_skew(mode: &str) {
-    // A transaction takes its snapshot of each shard when it first reads there.
-    for (level, skewed) in [("READ COMMITTED", true), ("REPEATABLE READ", true)] {
-        let [mut a, mut b] = two_sessions(mode).await;
-        begin(&mut a, level).await;
-        assert_eq!(value(&mut a, 1).await, 0);
-        run(&mut b, &["UPDATE t SET v = 1"]).await;
-        assert_eq!(value(&mut a, 2).await == 1, skewed, "{level}");
-    }
-    let [mut a, mut b] = two_sessions(mode).await;
-    run(&mut a, &["START TRANSACTION WITH CONSISTENT SNAPSHOT"]).await;
-    run(&mut b, &["UPDATE t SET v = 1"]).await;
-    assert_eq!((value(&mut a, 1).await, value(&mut a, 2).await), (0, 0));
-    run(&mut a, &["COMMIT"]).await;
-    begin(&mut a, "SERIALIZABLE").await;
-    assert_eq!(value(&mut a, 1).await, 1);
-    run(&mut b, &["SET innodb_lock_wait_timeout = 0"]).await;
-    assert_eq!(error_of(&mut b, "UPDATE t SET v = 2").await.0, 1205);
-    assert_eq!(value(&mut a, 2).await, 1);
-}
-
-/// Both sessions read both rows, then each runs its write. Returns the number of deadlock victims and the
-/// final values.
-async fn both_write(mode: &str, level: &str, writes: [&str; 2]) -> (usize, [u32; 2]) {
-    let [mut a, mut b] = two_sessions(mode).await;
-    for c in [&mut a, &mut b] {
-        begin(c, level).await;
-        assert_eq!(value(c, 1).await + value(c, 2).await, 0);
-    }
-    let write = async |c: &mut Conn, sql: &str| {
-        let done = c.query_drop(sql).await;
-        let victims = match &done {
-            Err(mysql_async::Error::Server(e)) if e.code == 1213 => 1,
-            Err(e) => panic!("{sql}: {e}"),
-            Ok(()) => 0,
-        };
-        run(c, &["COMMIT"]).await;
-        victims
-    };
-    let both = async { tokio::join!(write(&mut a, writes[0]), write(&mut b, writes[1])) };
-    let victims = tokio::time::timeout(DEADLINE, both).await.unwrap();
-    (
-        victims.0 + victims.1,
-        [value(&mut a, 1).await, value(&mut a, 2).await],
-    )
-}
-
-#[tokio::test]
-async fn only_serializable_prevents_write_skew_and_lost_updates() {
-    // Each session writes a different shard's row after reading that both are 0.
-    let skew = [
-        "UPDATE t SET v = 1 WHERE id = 1",
-        "UPDATE t SET v = 1 WHERE id = 2",
-    ];
-    // Both sessions write a value computed from the row that they read.
-    let lost = [
-        "UPDATE t SET v = 0 + 1 WHERE id = 1",
-        "UPDATE t SET v = 0 + 2 WHERE id = 1",
-    ];
-    for (mode, level) in in_each_mode(&LEVELS) {
-        let happens = level != "SERIALIZABLE";
-        let (victims, values) = both_write(mode, level, skew).await;
-        assert_eq!(
-            (victims, values == [1, 1]),
-            (usize::from(!happens), happens),
-            "{level}"
-        );
-        let (victims, values) = both_write(mode, level, lost).await;
-        assert_eq!(victims, usize::from(!happens), "{level}: {values:?}");
-    }
 }
 
 #[tokio::test]
@@ -268,7 +141,7 @@ async fn consistent_snapshot_spans_all_shards() {
     let snapshot = "START TRANSACTION WITH CONSISTENT SNAPSHOT";
     let rounds = crate::harness::tier::by_tier(20, 60);
     assert_eq!(totals(snapshot, &[], rounds).await, vec![2000; rounds]);
-    let on = ["SET shardwright_consistent_read = ON"];
+    let on = [ON];
     assert_eq!(totals("BEGIN", &on, rounds).await, vec![2000; rounds]);
     // With autocommit off, the first statement begins the transaction.
     let without = [on[0], "SET autocommit = 0"];
@@ -295,15 +168,117 @@ async fn consistent_read_under_autocommit_spans_all_shards() {
         assert_eq!(status & of_transaction, 0, "round {round}");
         parts.iter().sum()
     };
-    let settings = [
-        "SET shardwright_consistent_read = ON",
-        "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
+    let rounds = crate::harness::tier::by_tier(40, 200);
+    for settings in [
+        &[ON, READ_COMMITTED][..],
+        &["SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE"],
+    ] {
+        assert_eq!(
+            during_transfers(settings, rounds, in_one).await,
+            vec![2000; rounds],
+            "{settings:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consistent_read_is_atomic_in_transactions_that_hold_locks() {
+    let first_statements = [
+        "DO 1",
+        "SELECT id FROM bank WHERE id = 21 FOR UPDATE",
+        "INSERT INTO bank VALUES (21, 0)",
     ];
-    let rounds = crate::harness::tier::by_tier(80, 200);
-    assert_eq!(
-        during_transfers(&settings, rounds, in_one).await,
-        vec![2000; rounds]
-    );
+    let in_transaction = async |reader: &mut Conn, round: usize| loop {
+        let first = first_statements[round % first_statements.len()];
+        run(reader, &["BEGIN", first]).await;
+        let balances: Vec<i64> = match reader.query("SELECT balance FROM bank").await {
+            // On a busy machine, the hold can expire.
+            Err(error) if error.to_string().contains("snapshot_hold_ms") => {
+                run(reader, &["ROLLBACK"]).await;
+                continue;
+            }
+            result => result.unwrap(),
+        };
+        let status = reader.last_ok_packet().unwrap().status_flags().bits();
+        assert_ne!(status & SERVER_STATUS_IN_TRANS, 0, "{first}");
+        assert_eq!(balances.len() == 21, first.starts_with("INSERT"), "{first}");
+        run(reader, &["ROLLBACK"]).await;
+        break balances.iter().sum();
+    };
+    let rounds = crate::harness::tier::by_tier(30, 200);
+    for settings in [&[ON][..], &[ON, READ_COMMITTED]] {
+        let totals = within_deadline(
+            "the reader",
+            during_transfers(settings, rounds, in_transaction),
+        );
+        assert_eq!(totals.await, vec![2000; rounds], "{settings:?}");
+    }
+}
+
+/// A query that outlasts `snapshot_hold_ms` can succeed only if commits are not held for it.
+#[tokio::test]
+async fn a_slow_consistent_read_holds_no_commits_or_fails() {
+    let [mut a, mut b] = two_sessions("xa").await;
+    let report = "SELECT v, SLEEP(0.6) FROM t";
+    run(
+        &mut a,
+        &[
+            "CREATE TABLE log (id INT PRIMARY KEY)",
+            ON,
+            report,
+            "BEGIN",
+            report,
+            "COMMIT",
+        ],
+    )
+    .await;
+    run(
+        &mut a,
+        &[
+            READ_COMMITTED,
+            "BEGIN",
+            "INSERT INTO log VALUES (1)",
+            report,
+            "UPDATE t SET v = 1",
+        ],
+    )
+    .await;
+    let (code, text) = match a.query::<(u32, u32), _>(report).await {
+        Err(mysql_async::Error::Server(error)) => (error.code, error.message),
+        other => panic!("{other:?}"),
+    };
+    assert!(code == 1205 && text.contains("took longer"), "{text}");
+    run(&mut a, &["COMMIT"]).await;
+    assert_eq!(sum(&mut b).await, 2);
+    assert_eq!(b.query_first("SELECT id FROM log").await.unwrap(), Some(1));
+}
+
+#[tokio::test]
+async fn consistent_read_can_be_a_users_default() {
+    let cluster = CLUSTER.get();
+    let mut root = connect(cluster.port).await;
+    run(&mut root, &["CREATE USER auditor IDENTIFIED BY 'pw'"]).await;
+    let mut auditor = connect_as(cluster.port, "auditor", "pw").await;
+    let value = async |c: &mut Conn| -> String {
+        c.query_first("SELECT @@shardwright_consistent_read")
+            .await
+            .unwrap()
+            .unwrap()
+    };
+    cluster.set("consistent_read_users", "nobody, auditor");
+    eventually("the default applies", async || {
+        value(&mut auditor).await == "ON"
+    })
+    .await;
+    assert_eq!(value(&mut root).await, "AUTO");
+    for (set, shown) in [("OFF", "OFF"), ("DEFAULT", "ON")] {
+        run(
+            &mut auditor,
+            &[&format!("SET shardwright_consistent_read = {set}")],
+        )
+        .await;
+        assert_eq!(value(&mut auditor).await, shown);
+    }
 }
 
 /// SET TRANSACTION applies to the session's next transaction, on whichever connection that runs.

@@ -71,7 +71,7 @@ impl CutCoordinator {
         }
     }
 
-    fn catalog(&self) -> Arc<Catalog> {
+    pub(crate) fn catalog(&self) -> Arc<Catalog> {
         self.membership.meta.watch().borrow().clone()
     }
 

@@ -1,4 +1,4 @@
-//! Connections with the proxy's own account, which are kept between cuts.
+//! Connections with the proxy's own account, which are kept between cuts and read validations.
 
 use super::error::CutError;
 use catalog::{Catalog, ShardId};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const IDLE_TIME: Duration = Duration::from_secs(300);
 
 /// The connections that one cut uses, by shard.
-pub(super) type ShardConns = BTreeMap<ShardId, ServerConn>;
+pub(crate) type ShardConns = BTreeMap<ShardId, ServerConn>;
 
 /// Returns the handle of a shard's primary, unless that is down or being replaced.
 pub fn primary(
@@ -32,7 +32,7 @@ pub fn primary(
 }
 
 /// The idle connections of one thread: per shard, at most as many as cuts have used at once.
-pub(super) struct IdleConns {
+pub(crate) struct IdleConns {
     shards: Arc<ShardDirectory>,
     idle: RefCell<Vec<(ShardId, ServerConn, Instant)>>,
 }
@@ -44,7 +44,7 @@ impl IdleConns {
     }
 
     /// Returns an idle connection to the shard's primary, or opens one.
-    pub(super) async fn take(
+    pub(crate) async fn take(
         &self,
         catalog: &Catalog,
         shard: ShardId,
@@ -74,7 +74,7 @@ impl IdleConns {
     }
 
     /// Keeps the connections that have no pending response.
-    pub(super) fn put_all(&self, conns: ShardConns) {
+    pub(crate) fn put_all(&self, conns: ShardConns) {
         let clean = conns.into_iter().filter(|(_, conn)| !conn.dirty);
         let now = Instant::now();
         self.idle

@@ -8,7 +8,7 @@ use super::membership::{CutMembers, ProxyMembership};
 use crate::recovery_service::random;
 use crate::{Gid, TransactionConfig};
 use catalog::{Catalog, ShardId};
-use peers::call::{HoldCommits, ReleaseCommits, TableBits};
+use peers::call::{HeldCommits, HoldCommits, ReleaseCommits, TableBits};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;
@@ -28,6 +28,8 @@ pub struct CutScope {
     pub tables: TableBits,
     /// The shards that are read, in ascending order.
     pub shards: Vec<ShardId>,
+    /// The commits that are held.
+    pub commits: HeldCommits,
 }
 
 #[derive(Clone)]
@@ -71,7 +73,7 @@ impl CutWindow {
 pub struct CutCoordinator {
     pub(super) membership: Arc<ProxyMembership>,
     hold: Duration,
-    pub(super) conns: IdleConns,
+    pub(crate) conns: IdleConns,
     /// The rounds that readers can join: those that do not hold commits yet, and those that have just failed.
     rounds: RefCell<HashMap<CutScope, Rc<Round>>>,
     permits: Semaphore,
@@ -164,7 +166,7 @@ impl CutCoordinator {
         let mut conns = self.conns.take_all(&catalog, &scope.shards).await?;
         let began = Instant::now();
         let in_doubt = async {
-            self.hold_commits(&members, holder, scope.tables).await?;
+            self.hold_commits(&members, holder, scope).await?;
             let reading = self.admit_readers(&catalog, &mut conns, scope, round);
             let in_doubt = tokio::time::timeout_at((began + self.hold).into(), reading).await;
             in_doubt.unwrap_or(Err(CutError::Expired))
@@ -185,20 +187,15 @@ impl CutCoordinator {
         &self,
         members: &CutMembers,
         holder: u64,
-        tables: TableBits,
+        scope: &CutScope,
     ) -> Result<(), CutError> {
-        let time = self.hold;
-        let replies = self
-            .membership
-            .call(
-                members,
-                HoldCommits {
-                    holder,
-                    tables,
-                    time,
-                },
-            )
-            .await?;
+        let request = HoldCommits {
+            holder,
+            tables: scope.tables,
+            time: self.hold,
+            commits: scope.commits,
+        };
+        let replies = self.membership.call(members, request).await?;
         if replies.contains(&false) {
             return Err(CutError::SlowCommit);
         }
@@ -223,6 +220,14 @@ impl CutCoordinator {
             Confirmation::Committed,
         )
         .await;
+        if let Some(gid) = open
+            .provisional
+            .first()
+            .filter(|_| scope.tables == TableBits::ALL)
+        {
+            // The cut cannot succeed, and a reader that holds locks could not open its snapshots again.
+            return Err(CutError::InDoubt(*gid));
+        }
         self.stop_joining(scope, round);
         round.phase.send_replace(Phase::Held);
         round.readers.closed().await;

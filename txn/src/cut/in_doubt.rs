@@ -81,7 +81,8 @@ pub(super) async fn remove_confirmed(
     }
 }
 
-async fn committed_among(
+/// Returns those of `gids` for which the coordinator has a commit record.
+pub(crate) async fn committed_among(
     coordinator: &mut ServerConn,
     gids: &[Gid],
 ) -> Result<BTreeSet<Gid>, ShardError> {

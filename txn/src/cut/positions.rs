@@ -9,7 +9,7 @@ use catalog::{Capability, Catalog, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::MetaService;
 use peers::Peers;
-use peers::call::TableBits;
+use peers::call::{HeldCommits, TableBits};
 use shard::commands::engine::NO_ARGUMENTS;
 use shard::{EngineCommand, GtidSet, ServerConn, ShardDirectory, ShardError};
 use sql::Flavor;
@@ -74,6 +74,7 @@ impl PositionReader {
         let scope = CutScope {
             tables: TableBits::ALL,
             shards: catalog.shard_ids(),
+            commits: HeldCommits::Distributed,
         };
         let mut conns = self.cuts.conns.take_all(catalog, &scope.shards).await?;
         let positions = self.read_at_cut(&scope, &mut conns).await;

@@ -7,6 +7,7 @@
 //! overwritten: columns that this transaction did not touch are left alone, deltas are subtracted, and if
 //! neither helps nothing is changed. A statement that fails a constraint check is retried without that check.
 
+use super::compensation_records;
 use super::constraint_checks::{FOREIGN_KEY_ERRORS, Reversal, VALUE_ERRORS};
 use super::entry::{Change, ColumnState, Entry, Restore, RowState};
 use super::name::{LOCK_TABLE, PROVISIONAL};
@@ -160,6 +161,7 @@ enum Phase {
     /// Checking the foreign keys of this table.
     Orphans(usize),
     MarkUndone,
+    Record,
     DeleteProvisional,
     /// Deleting this table's undo log entries.
     PurgeLog(usize),
@@ -222,6 +224,10 @@ impl Compensation {
         (attempt, UndoStep::Run("START TRANSACTION".into()))
     }
 
+    pub(super) fn gid(&self) -> [u8; 16] {
+        self.gid
+    }
+
     /// Consumes the response to the previous step and returns the next step.
     pub fn next(&mut self, response: UndoResponse) -> UndoStep {
         let phase = std::mem::replace(&mut self.phase, Phase::Begin);
@@ -275,7 +281,10 @@ impl Compensation {
                 let key = key.join(", ");
                 self.roll_back(UndoOutcome::Blocked { table, key, cause })
             }
-            (Phase::MarkUndone, UndoResponse::Done) => self.delete_provisional(),
+            (Phase::MarkUndone, UndoResponse::Done) => {
+                self.run(Phase::Record, compensation_records::insert(&self.gid))
+            }
+            (Phase::Record, UndoResponse::Done) => self.delete_provisional(),
             (Phase::DeleteProvisional, UndoResponse::Done) => self.purge(0),
             (Phase::PurgeLog(i), UndoResponse::Done) => self.purge(i + 1),
             (Phase::Ready, UndoResponse::Done) => self.run(Phase::Commit, "COMMIT".into()),

@@ -1,5 +1,6 @@
 //! Applies and purges the undo log on a shard, over a connection of the management account.
 
+use super::compensation_records;
 use super::lock_records;
 use super::lock_records::UNDONE;
 use super::name::{PROVISIONAL, undo_table};
@@ -80,6 +81,11 @@ async fn commit(
 ) -> Result<UndoOutcome, ShardError> {
     let step = attempt.next(UndoResponse::Done);
     let ended = advance(conn, attempt, step).await?;
+    if matches!(ended, Some(UndoOutcome::Complete { .. })) {
+        // The outcome is final. After an error, the next listing finishes the record.
+        let _ = compensation_records::finish(conn, &[attempt.gid()]).await;
+        let _ = compensation_records::purge(conn).await;
+    }
     ended.ok_or_else(|| conn.broken("the undo did not finish after COMMIT"))
 }
 

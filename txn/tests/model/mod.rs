@@ -1,10 +1,17 @@
 //! A model of shards, as far as COMMIT is concerned. Its assumptions are tested on real servers in
 //! `tests/it/distributed_txn/atomic/server_assumptions.rs`; no test runs the same steps on both.
 
+pub(crate) mod reader;
+
 use catalog::ShardId;
+use peers::call::TableBits;
 use shard::Decision;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 use txn::commit::{BranchResponse, Preparation};
+use txn::undo::compensation_records::{
+    CompensationRecord, ProvisionalListing, UnsettledBranch, UnsettledState,
+};
 use txn::{Gid, Xid};
 
 /// A seeded, reproducible random generator.
@@ -62,6 +69,12 @@ pub(crate) enum Bug {
     TrustsReplacedPrimary,
     /// An undo that has failed is reported as complete.
     HidesFailedUndo,
+    /// A read after a lock does not wait for the lock's previous holder.
+    ReadsWithoutWaiting,
+    /// A transaction commits without validating its reads.
+    CommitsWithoutValidating,
+    /// A compensation leaves no record.
+    ForgetsCompensations,
 }
 
 /// How participants wait for the coordinator's decision.
@@ -97,6 +110,8 @@ struct Shard {
     /// How many times each transaction's changes are applied.
     committed: BTreeMap<Gid, i32>,
     decisions: BTreeMap<Gid, Decision>,
+    /// The time of each compensation; `None` until the next tick.
+    compensations: Vec<Option<Instant>>,
 }
 
 /// All shards.
@@ -105,6 +120,7 @@ pub(crate) struct Shards {
     late: Vec<(Gid, ShardId, Late)>,
     mode: Mode,
     bug: Option<Bug>,
+    now: Instant,
 }
 
 /// A request that is still in flight.
@@ -121,6 +137,7 @@ impl Shards {
             late: Vec::new(),
             mode,
             bug,
+            now: Instant::now(),
         }
     }
 
@@ -143,6 +160,55 @@ impl Shards {
         let waits = |s: &'_ Shard| s.prepared.union(&s.provisional).copied().collect();
         let gids: Vec<Gid> = self.all.get(&shard).map_or_else(Vec::new, waits);
         gids.into_iter().map(|gid| Xid { gid, shard }).collect()
+    }
+
+    /// Advances the clock.
+    pub(crate) fn tick(&mut self) {
+        for ended in self
+            .all
+            .values_mut()
+            .flat_map(|shard| &mut shard.compensations)
+        {
+            ended.get_or_insert(self.now);
+        }
+        self.now += Duration::from_millis(1);
+    }
+
+    fn has_committed(&mut self, gid: Gid) -> bool {
+        self.at(gid.coordinator()).decisions.get(&gid) == Some(&Decision::Committed)
+    }
+
+    /// Returns the transactions that have committed on a shard, if only provisionally.
+    fn visible(&mut self, shard: ShardId) -> Vec<Gid> {
+        let applied = self
+            .at(shard)
+            .committed
+            .iter()
+            .filter(|(_, times)| **times > 0);
+        applied.map(|(gid, _)| *gid).collect()
+    }
+
+    /// Lists a shard's provisional branches, with every commit signalled as early as it can be.
+    fn list_provisional(&mut self, shard: ShardId) -> ProvisionalListing {
+        let tables = TableBits::ALL;
+        let state = UnsettledState::Undecided;
+        let mut listing = ProvisionalListing::default();
+        for gid in self.at(shard).provisional.clone() {
+            if !self.has_committed(gid) {
+                listing
+                    .branches
+                    .push(UnsettledBranch { gid, tables, state });
+            }
+        }
+        if self.bug != Some(Bug::ForgetsCompensations) {
+            for time in self.at(shard).compensations.iter().flatten() {
+                let ended = *time..=*time;
+                listing
+                    .compensations
+                    .push(CompensationRecord { tables, ended });
+            }
+        }
+        listing
     }
 
     /// Closes a transaction's connections, which rolls back its unprepared branches.
@@ -357,6 +423,7 @@ impl Shard {
     fn undo(&mut self, gid: Gid) {
         if self.provisional.remove(&gid) {
             *self.committed.entry(gid).or_default() -= 1;
+            self.compensations.push(None);
         }
     }
 

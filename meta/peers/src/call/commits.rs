@@ -14,6 +14,19 @@ pub struct HoldCommits {
     pub tables: TableBits,
     /// Maximum time to block commits.
     pub time: Duration,
+    /// The kinds of commits that are blocked.
+    #[serde(default)]
+    pub commits: HeldCommits,
+}
+
+/// The commits that a [`HoldCommits`] blocks.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum HeldCommits {
+    /// Those that change several shards.
+    #[default]
+    Distributed,
+    /// New single-shard commits too. The reply does not wait for those in flight.
+    All,
 }
 
 /// Releases a [`HoldCommits`]. The reply is `None` if the hold has expired. Otherwise it lists those of

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A fixed-size set of tables. Tables whose ids are equal modulo [`TableBits::COUNT`] share a bit.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct TableBits(u64);
+pub struct TableBits(pub u64);
 
 impl TableBits {
     /// Number of bits.

@@ -22,6 +22,7 @@ use smallvec::smallvec;
 use stats::activity::SessionWait;
 use std::future::poll_fn;
 use std::rc::Rc;
+use txn::read_validation::ReadValidation;
 use wire::command::execute::Execution;
 use wire::command::{prepare, query};
 use wire::framer::Expect;
@@ -43,6 +44,11 @@ pub(crate) fn pipeline(
     let running = session.client.statement.running.as_ref();
     if !first
         || !alone
+        || session
+            .client
+            .statement
+            .reads
+            .is_some_and(|reads| reads.validation != ReadValidation::Never)
         || running.is_some_and(|r| r.added_warnings > 0)
         || query.access != Access::Read
         || !run.catalog.shard_has(shard, Capability::NativeSql)

@@ -6,6 +6,7 @@ use super::{cutover_buffer, replica_read};
 use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::session_state::{inexact_account, named_locks, temporary_tables};
+use crate::exec::transaction::read_isolation;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Session};
@@ -54,8 +55,7 @@ pub(crate) async fn run_admitted(
 }
 
 async fn run_and_record(session: &mut Session, run: Run<'_>, execute: impl Executor) -> ExecResult {
-    let is_own_transaction =
-        session.client.settings.autocommit && !session.branches.in_transaction();
+    let is_own_transaction = session.autocommits();
     let mut done = check_and_run(session, run, execute).await;
     if is_own_transaction && lacked_undo_log(&done) && is_repeatable(run) {
         done = Box::pin(repeat_after_ddl(session, run, execute, done)).await;
@@ -186,7 +186,9 @@ async fn check_and_run(session: &mut Session, run: Run<'_>, execute: impl Execut
     let is_nested = session.client.statement.cross_shard_use.is_some();
     let had_used_no_table = session.branches.has_used_no_table || !session.branches.is_begun();
     session.branches.has_used_no_table = had_used_no_table;
+    let scope = read_isolation::begin(session, run).await?;
     let mut done = execute(&mut session.with_write_set(run.plan.changes.clone()), run).await;
+    read_isolation::end(session, scope, &mut done, run).await;
     session.branches.has_used_no_table = had_used_no_table && uses_no_table(run);
     session
         .client

@@ -6,9 +6,8 @@ use super::plan_choice::{choose, context};
 use super::replica_read;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, NoResult, RunQuery, Tree, exceeds_gather_limit};
-use crate::exec::transaction::{key_updates, snapshot};
-use crate::session::branches::Branches;
-use crate::session::client_state::ClientState;
+use crate::exec::transaction::snapshot::StatementSnapshot;
+use crate::exec::transaction::{key_updates, read_isolation};
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AvailabilityError, Cause, ReadError};
 use router::plan::select::strategy::{PlanChoice, Strategy};
@@ -24,15 +23,6 @@ const UNDERESTIMATED_BYTES: usize = 256 << 10;
 /// The permission to fill temporary tables, if a statement had to ask for it.
 type Slot = Option<OwnedSemaphorePermit>;
 
-/// What protects a statement from concurrent commits. The first attempt that needs it sets it up for all.
-#[derive(PartialEq)]
-enum Protection {
-    None,
-    KeyUpdateWatch,
-    /// The watch, and a consistent snapshot in a hidden transaction.
-    Snapshot,
-}
-
 /// The state that passes from one attempt to the next. [`Self::finish`] must follow the last.
 pub(super) struct Attempts {
     pub choice: PlanChoice,
@@ -43,7 +33,8 @@ pub(super) struct Attempts {
     /// Why a gather is forbidden; the statement's error unless another operator remains.
     pub gather_error: Option<ExecError>,
     slot: Slot,
-    protection: Protection,
+    /// Set up for all attempts by the first that spans shards, as is the watch for key updates.
+    snapshot: Option<StatementSnapshot>,
     run_query: RunQuery,
 }
 
@@ -55,7 +46,7 @@ impl Attempts {
             has_old_estimates: !run.plan.estimates.is_empty(),
             gather_error: None,
             slot: None,
-            protection: Protection::None,
+            snapshot: None,
             run_query,
         })
     }
@@ -133,12 +124,9 @@ impl Attempts {
         if self.slot.is_none() {
             self.slot = gather_slot(session, &operator).await?;
         }
-        if self.protection == Protection::None {
-            self.protection = if snapshot::open_for_read(session, query, &operator, run).await? {
-                Protection::Snapshot
-            } else {
-                Protection::KeyUpdateWatch
-            };
+        read_isolation::await_commits(session, &operator, run).await?;
+        if self.snapshot.is_none() {
+            self.snapshot = Some(StatementSnapshot::open(session, query, &operator, run).await?);
             key_updates::begin(session, query, &operator, run).await?;
         }
         // The proxy's own time must not be attributed to a shard. It includes that of the inputs.
@@ -187,20 +175,12 @@ impl Attempts {
     }
 
     /// Releases what the attempts hold.
-    pub(super) async fn finish(
-        self,
-        client: &mut ClientState,
-        branches: &mut Branches,
-        done: &ExecResult,
-        run: Run<'_>,
-    ) {
-        if self.protection != Protection::None {
-            key_updates::end(client, branches, done).await;
+    pub(super) async fn finish(self, session: &mut Session, done: &mut ExecResult, run: Run<'_>) {
+        if let Some(snapshot) = self.snapshot {
+            key_updates::end(&mut session.client, &mut session.branches, done).await;
+            snapshot.close(session, done, run).await;
         }
         let outcome = done.as_ref().ok();
-        if self.protection == Protection::Snapshot {
-            snapshot::close_hidden(branches, outcome).await;
-        }
         if outcome.is_some_and(|outcome| outcome.bytes > UNDERESTIMATED_BYTES) {
             run.plan.estimates.clear();
         }

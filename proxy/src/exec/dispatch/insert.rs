@@ -10,8 +10,8 @@ use crate::exec::dml::auto_increment::allocate_ids;
 use crate::exec::dml::insert_returning::Returning;
 use crate::exec::dml::last_insert_id;
 use crate::exec::dml::{global_keys, insert_returning};
-use crate::exec::transaction::cross_shard_write;
 use crate::exec::transaction::cross_shard_write::{Duplicates, Write, WriteResult, now_text};
+use crate::exec::transaction::{cross_shard_write, read_isolation};
 use crate::exec::{Run, any_shard};
 use crate::session::client_state::ClientState;
 use crate::session::{ExecError, ExecResult, Outcome, Session};
@@ -67,7 +67,9 @@ pub(crate) async fn run(session: &mut Session, insert: &InsertPlan, run: Run<'_>
     let mut outcome = if is_relayed {
         let part = route.parts.remove(0);
         let request = request(&session.worker, &session.client, run, part.sql);
-        leased::write(session, part.shard, &request, run).await?
+        let write =
+            async |session: &mut Session| leased::write(session, part.shard, &request, run).await;
+        read_isolation::with_validated_commit(session, run, write).await?
     } else {
         let writing = Box::pin(execute(
             session, insert, &mut route, &ids, &generated, known_keys, run,

@@ -8,7 +8,7 @@ use crate::exec::backend::cursor::close_cursor;
 use crate::exec::backend::{collation_weights, leased, pipelined};
 use crate::exec::dml::lookup;
 use crate::exec::system::schema_tables;
-use crate::exec::transaction::procedure_check;
+use crate::exec::transaction::{procedure_check, read_isolation};
 use crate::exec::{Run, any_shard, shard_without_tables};
 use crate::session::{ExecResult, Session, shard_error};
 use crate::worker::failover_buffer::Progress;
@@ -61,7 +61,7 @@ pub(super) async fn run_with_fallbacks(
         }
         let run = run.with_bound(without_cursor.as_deref().or(bound));
         let choice = attempts.as_ref().map(|a| a.choice).unwrap_or_default();
-        let done = match bind(session, query, choice, run).await {
+        let mut done = match bind(session, query, choice, run).await {
             Ok(Operator::One(shard)) => run_on_shard(session, query, shard, run).await,
             Ok(operator) => {
                 let attempts = attempts.get_or_insert_with(|| Attempts::new(run, run_query_plan));
@@ -79,7 +79,7 @@ pub(super) async fn run_with_fallbacks(
             }
         };
         if let Some(attempts) = attempts.take() {
-            Box::pin(attempts.finish(&mut session.client, &mut session.branches, &done, run)).await;
+            Box::pin(attempts.finish(session, &mut done, run)).await;
         }
         let needs_primaries = |read| replica_read::end(session, read, &done);
         if replicas.take().is_some_and(needs_primaries) {
@@ -167,6 +167,7 @@ async fn run_on_shard(
         let tokens = &run.lexed.tokens;
         Box::pin(procedure_check::check(session, shard, run.text, tokens)).await?;
     }
+    read_isolation::await_commits(session, &Operator::One(shard), run).await?;
     let replica = session.client.replica_for(&session.worker, shard);
     if (replica.is_some() || !session.worker.is_buffering(shard, Progress::Starting))
         && let Some(pipe) = pipelined::pipeline(session, shard, replica.as_deref(), query, run)
@@ -179,7 +180,11 @@ async fn run_on_shard(
             return Ok(outcome);
         }
     }
-    Box::pin(leased::run(session, shard, query.pin, run)).await
+    let statement = async |session: &mut Session| leased::run(session, shard, query.pin, run).await;
+    Box::pin(read_isolation::with_validated_commit(
+        session, run, statement,
+    ))
+    .await
 }
 
 /// Returns true if a cursor would span shards, pin the session to a replica, or keep the rows from a sink in

@@ -1,7 +1,7 @@
 //! Read/write splitting: decides which statements may read from replicas (docs/guides/replica-reads.md).
 
 use crate::exec::Run;
-use crate::exec::session_state::isolation::isolation_level;
+use crate::exec::session_state::isolation::{isolation_level, wants_atomic_reads};
 use crate::metrics::count;
 use crate::registry::Kill;
 use crate::session::branches::Branches;
@@ -62,7 +62,8 @@ fn session_allows(session: &Session) -> bool {
     };
     is_read_only
         && !(branches.has_written || client.statement.needs_primary)
-        && !(client.transactions.consistent_read.is_on() || client.counters.tracks_connections)
+        && !(wants_atomic_reads(session) || client.counters.tracks_connections)
+        && !branches.reads.has_late_commit()
 }
 
 /// Returns the instances that may serve a statement, whatever the state of the replicas.

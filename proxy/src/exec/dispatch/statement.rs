@@ -8,7 +8,6 @@ use super::{insert, missing_object, replica_read, stored_functions};
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, set_var_hints, temporary_tables};
 use crate::exec::system::{account_tables, server_tables, stream_variables, virtual_tables};
-use crate::exec::transaction::control;
 use crate::session::diagnostics::Diagnostics;
 use crate::session::outcome::Conditions;
 use crate::session::{ExecError, ExecResult, Session};
@@ -33,13 +32,11 @@ pub(crate) async fn execute(session: &mut Session, run: Run<'_>) -> ExecResult {
     }
     let is_routed = matches!(&run.plan.plan, Plan::Query(_) | Plan::Insert(_));
     let has_unknown_table = matches!(&run.plan.plan, Plan::Temporary(_));
-    if (is_routed || has_unknown_table) && !run.plan.tables.is_empty() {
-        if session.branches.iter().any(|b| b.pins.may_have_tables()) {
-            Box::pin(temporary_tables::check_shadowed(&mut session.branches, run)).await?;
-        }
-        if session.client.transactions.consistent_read.is_on() {
-            Box::pin(control::begin_with_snapshot(session, run)).await?;
-        }
+    if (is_routed || has_unknown_table)
+        && !run.plan.tables.is_empty()
+        && session.branches.iter().any(|b| b.pins.may_have_tables())
+    {
+        Box::pin(temporary_tables::check_shadowed(&mut session.branches, run)).await?;
     }
     let flags = run.plan.flags;
     // Sequences count as non-deterministic.

@@ -30,7 +30,7 @@ impl Execute for LookupRoute {
     /// move off it.
     async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
         let query = tree.plan;
-        let is_implicit = !session.branches.in_transaction() && session.client.settings.autocommit;
+        let is_implicit = session.autocommits();
         if is_implicit && session.branches.next.is_some() {
             return Err(NoResult::Declined("a miss would consume SET TRANSACTION"));
         }
@@ -155,6 +155,7 @@ async fn write_and_commit(
         if result.ok.affected_rows > 0
             || info_number(&result.ok.info, 0).is_some_and(|matched| matched > 0)
         {
+            session.branches.reads.note_match();
             return Ok(Some(respond(session, shard, result, run)));
         }
         // Only a lock tells whether the row has moved or fails another condition.

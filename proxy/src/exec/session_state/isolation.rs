@@ -1,6 +1,7 @@
 //! The transaction isolation level of a session.
 
 use crate::session::Session;
+use crate::session::client_state::ConsistentRead;
 use crate::worker::Worker;
 use shard::Isolation;
 
@@ -17,4 +18,15 @@ pub(crate) fn isolation_level(session: &Session) -> Isolation {
 /// Returns true if the level takes gap locks, which READ COMMITTED and READ UNCOMMITTED do not.
 pub(crate) fn locks_gaps(session: &Session) -> bool {
     isolation_level(session) >= Isolation::RepeatableRead
+}
+
+/// Returns true if the next plain read must see each transaction on all its shards or on none. In a
+/// SERIALIZABLE transaction, the locks ensure that.
+pub(crate) fn wants_atomic_reads(session: &Session) -> bool {
+    let is_serializable = || isolation_level(session) == Isolation::Serializable;
+    match session.client.consistent_read() {
+        ConsistentRead::Off => false,
+        ConsistentRead::Auto => session.autocommits() && is_serializable(),
+        ConsistentRead::On => session.autocommits() || !is_serializable(),
+    }
 }

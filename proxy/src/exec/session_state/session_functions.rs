@@ -97,7 +97,7 @@ fn proxy_variable(client: &ClientState, name: &str) -> Option<String> {
             let mode = chosen.mode.unwrap_or(client.default_mode);
             Some(format!("'{}'", mode.name()))
         }
-        "SHARDWRIGHT_CONSISTENT_READ" => Some(format!("'{}'", chosen.consistent_read.name())),
+        "SHARDWRIGHT_CONSISTENT_READ" => Some(format!("'{}'", client.consistent_read().name())),
         "SHARDWRIGHT_QUERY_PLAN" => Some(format!("'{}'", client.plan_mode.name())),
         "SHARDWRIGHT_READS" => Some(format!("'{}'", client.reads.preference())),
         "SHARDWRIGHT_GID" => Some(match chosen.last_gid {

@@ -84,12 +84,10 @@ pub(super) fn run(
                 _ => return Err(invalid("auto or postpone").into()),
             }
         }
-        CONSISTENT if is_default => {
-            session.client.transactions.consistent_read = ConsistentRead::default()
-        }
+        CONSISTENT if is_default => session.client.transactions.consistent_read = None,
         CONSISTENT => {
             let chosen = ConsistentRead::named(&value).ok_or_else(|| invalid("AUTO, ON or OFF"))?;
-            session.client.transactions.consistent_read = chosen;
+            session.client.transactions.consistent_read = Some(chosen);
         }
         _ => return Err(SettingError::UnknownProxyVariable { variable }.into()),
     }

@@ -39,6 +39,7 @@ impl RowSink for ClientSink {
     }
 
     fn end(&self, io: &mut ClientIo, RowsEnd { warnings, status }: RowsEnd) {
+        io.rows_end = Some(io.mark());
         let capabilities = io.capabilities & !CLIENT_SESSION_TRACK;
         if capabilities & CLIENT_DEPRECATE_EOF == 0 {
             return io.put_with(|out| put_eof(out, warnings, status));

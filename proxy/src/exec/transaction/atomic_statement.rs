@@ -12,7 +12,7 @@ pub(crate) async fn run_atomically<T>(
     writes: impl AsyncFnOnce(&mut Session) -> Result<T, ExecError>,
 ) -> Result<T, ExecError> {
     session.branches.check_aborted().await?;
-    let implicit = !session.branches.in_transaction() && session.client.settings.autocommit;
+    let implicit = session.autocommits();
     if implicit {
         session.branches.transaction.open_explicitly()
     } else {

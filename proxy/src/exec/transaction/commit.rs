@@ -14,6 +14,7 @@ use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::ShardId;
 use errors::TransactionError;
+use peers::call::TableBits;
 use shard::TransactionEnd;
 use smallvec::SmallVec;
 use stats::activity::SessionWait;
@@ -44,13 +45,29 @@ async fn check_shards_in_cluster(
 /// Commits every branch and ends the transaction.
 pub(crate) async fn commit_all(session: &mut Session) -> Result<(), ExecError> {
     session.client.info.position.set_wait(SessionWait::Commit);
-    let committed = commit_and_end(session).await;
+    let committed = validate_and_commit(session).await;
+    session.branches.forget_reads();
     session.client.info.position.set_wait(SessionWait::Proxy);
     committed
 }
 
-async fn commit_and_end(session: &mut Session) -> Result<(), ExecError> {
+async fn validate_and_commit(session: &mut Session) -> Result<(), ExecError> {
     session.branches.check_aborted().await?;
+    let writers = session.branches.iter().filter(|b| b.open && b.wrote);
+    if let Some(written) = writers.map(|b| b.written).reduce(TableBits::union) {
+        session.validate_reads().await?;
+        let gate = &session.worker.shared.commits;
+        gate.pass_single_shard(session.client.info.id, written)
+            .await;
+    } else {
+        // Without changes, COMMIT does the same as ROLLBACK, so only its response waits.
+        session.branches.start_validation(&session.worker);
+    }
+    commit_and_end(session).await?;
+    session.validate_reads().await
+}
+
+async fn commit_and_end(session: &mut Session) -> Result<(), ExecError> {
     let _permit = if session.worker.is_streaming() {
         Box::pin(session.admit_commit()).await?
     } else {

@@ -25,7 +25,7 @@ pub(crate) async fn run(session: &mut Session, statement: &Statement, run: Run<'
             read_only,
         } => {
             let options = Begin {
-                snapshot: *snapshot || session.client.transactions.consistent_read.is_on(),
+                snapshot: *snapshot,
                 read_only: *read_only,
             };
             begin(session, options, run).await?;
@@ -42,6 +42,7 @@ pub(crate) async fn run(session: &mut Session, statement: &Statement, run: Run<'
                     .release_readers(TransactionEnd::Rollback)
                     .await;
                 session.branches.rollback_all().await;
+                session.branches.forget_reads();
                 session.branches.next = None;
             }
             if completion.chain {
@@ -88,24 +89,6 @@ async fn begin(session: &mut Session, begin: Begin, run: Run<'_>) -> Result<(), 
     } else {
         Ok(())
     }
-}
-
-/// Begins the implicit transaction of `autocommit=0` with a consistent snapshot of all shards, as
-/// `shardwright_consistent_read` requires.
-#[cold]
-pub(crate) async fn begin_with_snapshot(
-    session: &mut Session,
-    run: Run<'_>,
-) -> Result<(), ExecError> {
-    if session.client.settings.autocommit || session.branches.in_transaction() {
-        return Ok(());
-    }
-    let begin = Begin {
-        snapshot: true,
-        read_only: None,
-    };
-    session.branches.transaction = Transaction::Open(OpenTransaction::by(begin));
-    snapshot::open(session, run).await
 }
 
 /// Runs a command on all open branches in parallel. A failure aborts the transaction.

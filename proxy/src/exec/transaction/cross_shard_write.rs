@@ -178,7 +178,7 @@ pub(crate) async fn execute(
     session: &mut Session,
     mut write: Write,
 ) -> Result<WriteResult, ExecError> {
-    let implicit = !session.branches.in_transaction() && session.client.settings.autocommit;
+    let implicit = session.autocommits();
     if common_time(&session.client).is_none() {
         write.timestamp = None;
     }

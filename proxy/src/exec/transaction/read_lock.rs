@@ -4,7 +4,7 @@
 //! therefore fails unless the stream still ends where it did.
 
 use super::commit::commit_all;
-use super::snapshot;
+use super::cut;
 use crate::exec::Run;
 use crate::session::client_state::ReadLock;
 use crate::session::{ExecError, ExecResult, Session};
@@ -28,7 +28,7 @@ pub(crate) async fn lock(session: &mut Session, wait: Duration, run: Run<'_>) ->
     commit_all(session).await?;
     if session.client.read_lock.is_none() {
         // Held commits keep their connections, and may leave none for the snapshot.
-        snapshot::acquire(session, &run.catalog.shard_ids()).await?;
+        cut::acquire(session, &run.catalog.shard_ids()).await?;
         let lock = acquire(session, wait).await?;
         session.client.read_lock = Some(Box::new(lock));
         session.client.seeds_consumer = true;

@@ -1,147 +1,283 @@
-//! Consistent snapshots across shards: decides which reads get one, and begins their branches at a cut
-//! (docs/decisions/consistent-reads.md).
+//! Decides which reads get a consistent snapshot across shards, and how (docs/decisions/consistent-reads.md).
 
-use crate::cached_plan::{has_cascades, table_bits};
+use super::cut::{self, Unbegun};
 use crate::exec::Run;
-use crate::exec::session_state::isolation::isolation_level;
+use crate::exec::backend::side_connections::may_starve;
+use crate::exec::session_state::isolation::{isolation_level, wants_atomic_reads};
+use crate::session::branch::Branch;
 use crate::session::branches::Branches;
-use crate::session::cancellation::cancellable;
-use crate::session::client_state::ClientState;
-use crate::session::client_state::ConsistentRead;
-use crate::session::settings::UserVariables;
+use crate::session::client_state::{ClientState, ConsistentRead};
 use crate::session::transaction::{OpenTransaction, Transaction};
-use crate::session::{ExecError, Outcome, Session};
-use catalog::ShardId;
+use crate::session::{ExecError, ExecResult, Outcome, Session, shard_error};
 use errors::TransactionError;
-use peers::call::TableBits;
-use router::parse::statement_flags::StoredCalls;
-use router::{Access, Operator, QueryPlan};
+use errors::number::ER_LOCK_DEADLOCK;
+use peers::call::{HeldCommits, TableBits};
+use router::{Access, Operator, Plan, QueryPlan};
 use shard::{Begin, Isolation, NextTransaction, TransactionEnd};
-use std::time::Duration;
-use supervisor::Backoff;
 use txn::TransactionMode;
-use txn::cut::{CutError, CutScope};
+use txn::cut::{CutError, CutScope, CutWindow};
 
-/// The initial delay between attempts, doubled after each.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
-/// The maximum delay between attempts.
-const RETRY_DELAY_MAX: Duration = Duration::from_millis(100);
-
-/// A transaction that has no branch yet.
-#[derive(Clone)]
-struct Unbegun {
-    open: OpenTransaction,
-    next: Option<NextTransaction>,
+/// How one cross-shard statement is kept from seeing part of a transaction.
+pub(crate) enum StatementSnapshot {
+    /// It is not, or its transaction or an enclosing statement has a snapshot.
+    None,
+    /// It runs in a hidden transaction, under autocommit.
+    Hidden,
+    /// It runs in a transaction of its own, beside the client's, whose level keeps no snapshot.
+    Beside,
+    /// It needs the connections of such a transaction, so commits are held while it runs.
+    Held(CutWindow),
 }
 
-impl Unbegun {
-    /// Returns the session's transaction, or the one that its next statement opens under autocommit=0.
-    fn of(branches: &Branches) -> Self {
-        let open = branches.transaction.open().cloned();
-        Self {
-            open: open.unwrap_or_else(|| OpenTransaction::by(Begin::default())),
-            next: branches.next.clone(),
+impl StatementSnapshot {
+    /// Gives a cross-shard read a consistent snapshot if the session asks for one. [`Self::close`] must follow.
+    pub(crate) async fn open(
+        session: &mut Session,
+        query: &QueryPlan,
+        operator: &Operator,
+        run: Run<'_>,
+    ) -> Result<Self, ExecError> {
+        if let Some(scope) = statement_scope(session, query, operator, run) {
+            let opened = Box::pin(Self::open_at_cut(session, query, operator, scope)).await?;
+            session.client.statement.has_cut = !matches!(opened, Self::None);
+            return Ok(opened);
         }
-    }
-
-    /// Returns the hidden transaction around an autocommit read.
-    fn hidden(client: &ClientState, query: &QueryPlan, operator: &Operator) -> Self {
-        // The statement that remains after its subqueries may be a broadcast join too.
-        let may_broadcast = match operator {
-            Operator::Broadcast(_) => true,
-            Operator::Subqueries(_) => {
-                query.tables.len() > 1 && client.statement.replica_demand.is_none()
-            }
-            _ => false,
-        };
-        let begin = Begin {
-            snapshot: false,
-            // A read-only transaction cannot create temporary tables.
-            read_only: (query.access == Access::Read && !may_broadcast).then_some(true),
-        };
-        // The only isolation level at which a snapshot lasts.
-        let next = NextTransaction {
-            isolation: Some("REPEATABLE READ".to_string()),
-            read_only: None,
-        };
-        let open = OpenTransaction {
-            is_hidden: true,
-            // The branches need no names, because they are never committed.
-            mode: may_broadcast.then_some(TransactionMode::OnePhase),
-            ..OpenTransaction::by(begin)
-        };
-        Self {
-            open,
-            next: Some(next),
-        }
-    }
-
-    fn install(self, branches: &mut Branches) {
-        branches.transaction = Transaction::Open(self.open);
-        branches.next = self.next;
-    }
-}
-
-/// Begins the session's new transaction with a snapshot of every shard, or ends it.
-pub(crate) async fn open(session: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
-    let scope = CutScope {
-        tables: TableBits::ALL,
-        shards: run.catalog.shard_ids(),
-    };
-    let opened = begin_at_cut(session, &Unbegun::of(&session.branches), &scope).await;
-    if opened.is_err() {
-        session.branches.rollback_all().await;
-    }
-    opened
-}
-
-/// Gives a cross-shard read a consistent snapshot if `shardwright_consistent_read` asks for one. Returns true
-/// if that has opened a hidden transaction, which the caller ends.
-pub(crate) async fn open_for_read(
-    session: &mut Session,
-    query: &QueryPlan,
-    operator: &Operator,
-    run: Run<'_>,
-) -> Result<bool, ExecError> {
-    let is_hidden = is_autocommit_read(&session.client, &session.branches, query);
-    let is_wanted = match session.client.transactions.consistent_read {
-        ConsistentRead::Off => false,
-        ConsistentRead::Auto => {
-            is_plain_aggregate(session, query, operator, run)
-                && (is_hidden || is_first_read(session))
-        }
-        // Transactions got their snapshot when they began.
-        ConsistentRead::On => is_hidden,
-    };
-    if !is_wanted {
         // The session's own connections keep a read view only in a transaction.
         let is_in_session =
             session.client.statement.temporary_shard.is_some() && query.access == Access::Read;
-        return Ok(is_in_session && open_hidden(session, query, operator));
+        if is_in_session && open_hidden(session, query, operator) {
+            return Ok(Self::Hidden);
+        }
+        Ok(Self::None)
+    }
+
+    async fn open_at_cut(
+        session: &mut Session,
+        query: &QueryPlan,
+        operator: &Operator,
+        mut scope: CutScope,
+    ) -> Result<Self, ExecError> {
+        if session.autocommits() {
+            let hidden = hidden_transaction(&session.client, query, operator);
+            cut::begin_at_cut(session, &hidden, &scope).await?;
+            return Ok(Self::Hidden);
+        }
+        if isolation_level(session) == Isolation::RepeatableRead {
+            // Later statements read the same snapshot.
+            scope.tables = TableBits::ALL;
+            cut::begin_at_cut(session, &Unbegun::of(&session.branches), &scope).await?;
+            return Ok(Self::None);
+        }
+        session.branches.check_aborted().await?;
+        // The cut would wait for an undo that waits for the transaction's locks.
+        session.validate_reads().await?;
+        session.branches.transaction.open_explicitly();
+        if needs_own_connections(session, query, &scope) {
+            return cut::hold_commits(session, &scope).await.map(Self::Held);
+        }
+        // Not hidden: the status flags must go on showing a transaction.
+        let open = OpenTransaction {
+            mode: Some(TransactionMode::OnePhase),
+            ..OpenTransaction::by(Begin::default())
+        };
+        let beside = Unbegun {
+            open,
+            next: Some(repeatable_read()),
+        };
+        session.branches.suspend();
+        let begun = cut::begin_at_cut(session, &beside, &scope).await;
+        if let Err(error) = &begun {
+            resume_after_error(&mut session.branches, error).await;
+        }
+        begun.map(|()| Self::Beside)
+    }
+
+    /// Ends the snapshot. Replaces `done` with an error if commits were not held until now.
+    pub(crate) async fn close(self, session: &mut Session, done: &mut ExecResult, run: Run<'_>) {
+        let branches = &mut session.branches;
+        let has_succeeded = done.is_ok() && shard_error(done).is_none();
+        match (self, &*done) {
+            (Self::None, _) => return,
+            (Self::Hidden, _) => close_hidden(branches, done.as_ref().ok()).await,
+            (Self::Beside, Err(error)) => resume_after_error(branches, error).await,
+            (
+                Self::Beside,
+                Ok(Outcome {
+                    error: Some(err), ..
+                }),
+            ) => resume_after_error(branches, &ExecError::Server((**err).clone())).await,
+            (Self::Beside, Ok(outcome)) => {
+                close_hidden(branches, Some(outcome)).await;
+                branches.resume().await;
+            }
+            (Self::Held(window), _) => {
+                if has_succeeded && let Err(why) = window.close().await {
+                    let error = match why {
+                        CutError::Expired => TransactionError::ConsistentReadTooSlow.into(),
+                        why => cut::unavailable(why),
+                    };
+                    *done = run.fail_after(&mut session.io, done, error);
+                }
+            }
+        }
+        session.client.statement.has_cut = false;
+    }
+}
+
+/// Continues the client's transaction, unless the error tells the client that it was rolled back.
+async fn resume_after_error(branches: &mut Branches, error: &ExecError) {
+    branches.resume().await;
+    let code = match error {
+        ExecError::Server(err) => err.code,
+        ExecError::Error(error) => error.code().number,
+        ExecError::Gone => return,
+    };
+    if code == ER_LOCK_DEADLOCK {
+        branches.rollback_all().await;
+    }
+}
+
+/// Returns the cut that a cross-shard statement needs, if any.
+fn statement_scope(
+    session: &Session,
+    query: &QueryPlan,
+    operator: &Operator,
+    run: Run<'_>,
+) -> Option<CutScope> {
+    let is_alone = is_autocommit_read(&session.client, &session.branches, query);
+    // A gather with GET_LOCK cannot run in a transaction.
+    let is_atomic = wants_atomic_reads(session)
+        && (session.client.consistent_read() == ConsistentRead::On || !query.flags.named_locks);
+    let is_wanted = if is_atomic {
+        // A REPEATABLE READ transaction has got its snapshot before the statement.
+        is_alone
+            || query.access == Access::Read
+                && session.client.statement.write_set.borrow().changes_nothing
+                && isolation_level(session) < Isolation::RepeatableRead
+                && can_span_shards(session)
+    } else {
+        session.client.consistent_read() == ConsistentRead::Auto
+            && is_plain_aggregate(session, query, operator, run)
+            && (is_alone || is_first_read(session))
+    };
+    if !is_wanted || session.client.statement.has_cut {
+        return None;
     }
     let shards = match query.access {
         Access::Read => operator.properties().read_shards().to_vec(),
         // A locking read needs the snapshot too, because its subqueries take no locks.
         _ => run.catalog.shard_ids(),
     };
-    if shards.len() < 2 {
-        return Ok(false);
-    }
-    let (transaction, tables) = if is_hidden {
-        (
-            Unbegun::hidden(&session.client, query, operator),
-            read_tables(run),
-        )
-    } else {
-        (Unbegun::of(&session.branches), TableBits::ALL)
+    let scope = CutScope {
+        tables: run.plan.read_tables,
+        shards,
+        commits: held_commits(session),
     };
-    Box::pin(begin_at_cut(
-        session,
-        &transaction,
-        &CutScope { tables, shards },
-    ))
-    .await?;
-    Ok(is_hidden)
+    (scope.shards.len() > 1).then_some(scope)
+}
+
+fn transaction_scope(session: &Session, run: Run<'_>) -> CutScope {
+    CutScope {
+        tables: TableBits::ALL,
+        shards: run.catalog.shard_ids(),
+        commits: held_commits(session),
+    }
+}
+
+/// Unless single-shard commits are held too, a snapshot can have a later one without an earlier one.
+fn held_commits(session: &Session) -> HeldCommits {
+    if wants_atomic_reads(session) {
+        HeldCommits::All
+    } else {
+        HeldCommits::Distributed
+    }
+}
+
+/// Returns true if other connections would miss changes or session state, or may never become free.
+fn needs_own_connections(session: &Session, query: &QueryPlan, scope: &CutScope) -> bool {
+    let flags = query.flags;
+    let is_needed = |branch: &Branch| {
+        branch.open && branch.written.intersects(scope.tables)
+            || flags.reads_user_variables && !branch.pins.is_empty()
+    };
+    flags.locking
+        || flags.named_locks
+        || flags.writes_user_variables
+        || session.client.statement.temporary_shard.is_some()
+        || session.branches.iter().any(is_needed)
+        || may_starve(&session.worker, &session.branches, &scope.shards)
+}
+
+/// The only isolation level at which a snapshot lasts.
+fn repeatable_read() -> NextTransaction {
+    NextTransaction {
+        isolation: Some("REPEATABLE READ".to_string()),
+        read_only: None,
+    }
+}
+
+/// Returns the hidden transaction around an autocommit read.
+fn hidden_transaction(client: &ClientState, query: &QueryPlan, operator: &Operator) -> Unbegun {
+    // The statement that remains after its subqueries may be a broadcast join too.
+    let may_broadcast = match operator {
+        Operator::Broadcast(_) => true,
+        Operator::Subqueries(_) => {
+            query.tables.len() > 1 && client.statement.replica_demand.is_none()
+        }
+        _ => false,
+    };
+    // A read-only transaction can neither create temporary tables nor advance a sequence.
+    let may_write = may_broadcast || query.flags.sequences;
+    let begin = Begin {
+        snapshot: false,
+        read_only: (query.access == Access::Read && !may_write).then_some(true),
+    };
+    let open = OpenTransaction {
+        is_hidden: true,
+        // The branches need no names, because they are never committed.
+        mode: may_write.then_some(TransactionMode::OnePhase),
+        ..OpenTransaction::by(begin)
+    };
+    Unbegun {
+        open,
+        next: Some(repeatable_read()),
+    }
+}
+
+/// Begins the session's new transaction with a snapshot of every shard, or ends it.
+pub(crate) async fn open(session: &mut Session, run: Run<'_>) -> Result<(), ExecError> {
+    let scope = transaction_scope(session, run);
+    let opened = cut::begin_at_cut(session, &Unbegun::of(&session.branches), &scope).await;
+    if opened.is_err() {
+        session.branches.rollback_all().await;
+    }
+    opened
+}
+
+/// Prepares a plain read in a transaction that wants atomic reads. As on a server, the first one under
+/// REPEATABLE READ starts the snapshot.
+pub(super) async fn open_in_transaction(
+    session: &mut Session,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    if session.branches.reads.has_cut() || !can_span_shards(session) {
+        return Ok(());
+    }
+    if isolation_level(session) != Isolation::RepeatableRead {
+        // What an earlier statement has seen on one shard must be visible on the others.
+        session.branches.reads.follow_all_commits();
+        return Ok(());
+    }
+    if matches!(&run.plan.plan, Plan::Query(query) if query.is_impossible(&run.route_context(session).args))
+    {
+        return Ok(());
+    }
+    let scope = transaction_scope(session, run);
+    if is_first_read(session) {
+        cut::begin_at_cut(session, &Unbegun::of(&session.branches), &scope).await
+    } else {
+        cut::continue_at_cut(session, &scope).await
+    }
 }
 
 /// Opens a hidden transaction in which each shard keeps one read view from its first read. Returns false if
@@ -153,7 +289,7 @@ pub(crate) fn open_hidden(session: &mut Session, query: &QueryPlan, operator: &O
     let is_needed = is_autocommit_read(&session.client, &session.branches, query)
         && isolation_level(session) != Isolation::ReadUncommitted;
     if is_needed {
-        Unbegun::hidden(&session.client, query, operator).install(&mut session.branches);
+        hidden_transaction(&session.client, query, operator).install(&mut session.branches);
     }
     is_needed
 }
@@ -189,21 +325,26 @@ pub(crate) fn is_autocommit_read(
     reads && !is_locked && client.settings.autocommit && !branches.in_transaction()
 }
 
-/// Returns true if the statement takes the first snapshots of a client's REPEATABLE READ transaction.
-fn is_first_read(session: &Session) -> bool {
-    let branches = &session.branches;
-    let chosen = &session.client.transactions;
-    let is_usable = match &branches.transaction {
-        Transaction::Idle => !session.client.settings.autocommit,
+/// Returns true in a client's transaction that can have a snapshot of every shard.
+fn can_span_shards(session: &Session) -> bool {
+    let client = &session.client;
+    let is_usable = match &session.branches.transaction {
+        Transaction::Idle => !client.settings.autocommit,
         Transaction::Open(open) => !open.is_hidden,
         Transaction::Aborted | Transaction::Committing => false,
     };
-    let has_temporary_tables = branches.iter().any(|b| b.pins.may_have_tables());
     is_usable
+        && session.branches.locked().next().is_none()
+        && client.transactions.mode.unwrap_or(client.default_mode) != TransactionMode::Single
+}
+
+/// Returns true if the statement is the first to use a table in a client's REPEATABLE READ transaction.
+fn is_first_read(session: &Session) -> bool {
+    let branches = &session.branches;
+    let has_temporary_tables = branches.iter().any(|b| b.pins.may_have_tables());
+    can_span_shards(session)
         && (!branches.is_begun() || branches.has_used_no_table && !has_temporary_tables)
-        && branches.locked().next().is_none()
         && isolation_level(session) == Isolation::RepeatableRead
-        && chosen.mode.unwrap_or(session.client.default_mode) != TransactionMode::Single
 }
 
 /// Returns true for an aggregate query that reads committed rows on primaries, and neither locks nor writes.
@@ -224,115 +365,4 @@ fn is_plain_aggregate(
         && !matches!(operator, Operator::Gather(route) if route.locks_rows())
         && session.client.statement.replica_demand.is_none()
         && isolation_level(session) != Isolation::ReadUncommitted
-}
-
-/// Returns the tables whose commits can change the statement's result.
-fn read_tables(run: Run<'_>) -> TableBits {
-    let flags = run.plan.flags;
-    if flags.stored_code || flags.stored_calls != StoredCalls::Unknown {
-        return TableBits::ALL;
-    }
-    // A commit does not report the tables that its changes have cascaded to.
-    table_bits(run.catalog, &run.plan.tables, has_cascades)
-}
-
-/// Makes `transaction` the session's, with a snapshot of each shard at one cut. If no cut can be had, the
-/// session stays as it was: clients do not take error 1205 to end their transaction.
-async fn begin_at_cut(
-    session: &mut Session,
-    transaction: &Unbegun,
-    scope: &CutScope,
-) -> Result<(), ExecError> {
-    // Without a transaction, connections are acquired but no branch is begun.
-    let previous = std::mem::take(&mut session.branches.transaction);
-    let next = session.branches.next.take();
-    if std::mem::take(&mut session.branches.has_used_no_table) && session.branches.is_begun() {
-        // A branch cannot get its snapshot after it has begun, and these have nothing to lose.
-        session.branches.rollback_all().await;
-    }
-    let timeout = session.worker.shared.transactions.snapshot_wait();
-    let mut retries = Backoff::doubling(RETRY_DELAY_MIN, RETRY_DELAY_MAX).within(timeout);
-    let error = loop {
-        let failed = match attempt(session, transaction, scope).await {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(why)) => Ok(why.to_string()),
-            Err(error) => Err(error),
-        };
-        session.branches.rollback_all().await;
-        session.branches.release_idle();
-        let delay = match (failed, retries.next_pause()) {
-            (Ok(_), Some(delay)) => delay,
-            (Ok(why), None) => break TransactionError::SnapshotUnavailable { why }.into(),
-            (Err(error), _) => break error,
-        };
-        if let Err(error) = session.cancellable(tokio::time::sleep(delay)).await {
-            break error;
-        }
-    };
-    session.branches.transaction = previous;
-    session.branches.next = next;
-    Err(error)
-}
-
-/// Makes one attempt. The inner error is the reason to retry.
-async fn attempt(
-    session: &mut Session,
-    transaction: &Unbegun,
-    scope: &CutScope,
-) -> Result<Result<(), CutError>, ExecError> {
-    // Commits must not wait for the pools.
-    acquire(session, &scope.shards).await?;
-    let cuts = session.worker.cuts.clone();
-    let window = match scope.shards.len() {
-        0 | 1 => None,
-        _ => match session.cancellable(cuts.open(scope)).await? {
-            Ok(window) => Some(window),
-            Err(why) => return Ok(Err(why)),
-        },
-    };
-    let mut with_snapshot = transaction.clone();
-    with_snapshot.open.begin.snapshot = true;
-    with_snapshot.install(&mut session.branches);
-    acquire(session, &scope.shards).await?;
-    begin_branches(&mut session.branches).await?;
-    if let Some(open) = session.branches.transaction.open_mut() {
-        // Branches on other shards begin as usual.
-        open.begin = transaction.open.begin;
-    }
-    match window {
-        Some(window) => session.cancellable(window.close()).await,
-        None => Ok(Ok(())),
-    }
-}
-
-/// Leases the session's connections for a snapshot of the shards.
-pub(super) async fn acquire(session: &mut Session, shards: &[ShardId]) -> Result<(), ExecError> {
-    // A snapshot locks nothing, even if the statement that needs it will.
-    let mut write_set = session.client.statement.write_set.get_mut().clone();
-    write_set.locks_reads = false;
-    let session = &mut **session.with_write_set(write_set);
-    let worker = &session.worker;
-    let client = &session.client;
-    let branches = &mut session.branches;
-    let acquiring = async {
-        branches.warm_pools(worker, client, shards).await;
-        for shard in shards {
-            branches
-                .acquire_to_read(worker, client, *shard, UserVariables::Unused)
-                .await?;
-        }
-        Ok(())
-    };
-    cancellable(worker, &session.io, &client.info, acquiring).await?
-}
-
-/// Sends the planned start of every branch, in parallel.
-async fn begin_branches(branches: &mut Branches) -> Result<(), ExecError> {
-    for branch in branches.iter_mut().filter(|b| b.open) {
-        branch.conn()?.send_planned().await?;
-    }
-    for branch in branches.iter_mut().filter(|b| b.open) {
-        branch.conn()?.confirm().await?;
-    }
-    Ok(())
 }

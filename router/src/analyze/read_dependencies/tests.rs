@@ -192,3 +192,29 @@ fn subquery_conditions_do_not_identify_the_changed_row() {
     assert!(names_row(&format!("{update} WHERE id = 2 AND part = 1")));
     assert!(!names_row(&format!("{update} WHERE n > 2")));
 }
+
+#[test]
+fn only_a_required_key_limits_a_write_to_one_row() {
+    let catalog = catalog();
+    let table = catalog.table("shop", "people").unwrap();
+    for (condition, is_one_row) in [
+        ("id = 1 AND part = ?", true),
+        (
+            "(people.id = -1 AND (n > 2 OR n < 0)) AND part IN (3) LIMIT 1;",
+            true,
+        ),
+        ("id = 1", false),
+        ("id = 1 AND part IN (3, 4)", false),
+        ("id = 1 AND part = 2 + n", false),
+        ("id = 1 AND NOT (part = 2)", false),
+        ("id = 1 AND part = 2 AND n = 3 OR n = 4", false),
+        ("id = 1 AND n BETWEEN 0 AND part = 2", false),
+        ("(id = 1 AND part = 2) = (n)", false),
+    ] {
+        let sql = format!("DELETE FROM people WHERE {condition}");
+        let lexed =
+            sql::Lexed::new(sql.as_bytes(), Default::default(), Default::default()).unwrap();
+        let found = super::required_key::matches_one_row(table, sql.as_bytes(), &lexed.tokens);
+        assert_eq!(found, is_one_row, "{condition}");
+    }
+}

@@ -365,3 +365,25 @@ async fn inject_during_recovery(mut bed: Testbed) {
     }
     bed.cluster.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_never_misses_its_own_commit() {
+    let mut bed = Testbed::new("own-commit", "xa").await;
+    let proxy = bed.proxy_with("snapshot_wait_ms = 200\n");
+    let mut c = super::testbed::log_in(proxy.port).await.unwrap();
+    let lost = FaultRule {
+        text: "XA COMMIT",
+        after: 0,
+        action: FaultAction::LoseRequest,
+    };
+    bed.faults.arm(vec![lost; 10_000]);
+    transaction(&mut c, &bed.keys, 1).await.unwrap();
+    // A pool resets the session before the application's next request.
+    c.reset().await.unwrap();
+    let read = format!("SELECT tx FROM bank.moves WHERE k = {}", bed.keys[1]);
+    let (code, text) = error_of(&mut c, &read).await;
+    assert!(code == 1205 && text.contains("has not finished"), "{text}");
+    bed.faults.disarm();
+    bed.settled().await;
+    assert_eq!(c.query_first(&read).await.unwrap(), Some(1));
+}

@@ -159,7 +159,7 @@ impl Testbed {
         match self.mode {
             "xa" => ["XA PREPARE", "'committed'", "XA COMMIT"],
             _ => [
-                "shardwright_sys.provisional (gid)",
+                "shardwright_sys.provisional (gid",
                 "'committed'",
                 "DELETE FROM shardwright_sys.provisional",
             ],

@@ -41,7 +41,7 @@ async fn aborted_reads_occur_only_without_xa_and_intermediate_reads_never() {
                     .await;
                 // A locking read fails with 1205.
                 seen.push(read.ok().flatten());
-                run(&mut b, &["COMMIT"]).await;
+                run(&mut b, &["ROLLBACK"]).await;
             }
         })
         .await;

@@ -168,6 +168,7 @@ fn pass_rows_end(
     packet: &[u8],
 ) -> Result<(), wire::Malformed> {
     let payload = &packet[HEADER_LEN..];
+    io.rows_end = Some(end.before_last_packet);
     let before = options.warnings_before;
     if payload.len() == 5 {
         let (warnings, status) = wire::reply::decode_eof(payload)?;

@@ -245,7 +245,13 @@ impl<'r> Fetcher<'r> {
             is_set: false,
         };
         if purpose == Purpose::Estimate {
-            let estimate = semi_join::estimate(sources, query).await?;
+            let estimate = if !lock.is_empty()
+                && let Some(beside) = sources.for_locking_explain()
+            {
+                semi_join::try_estimate(beside, query).await
+            } else {
+                semi_join::estimate(sources, query).await?
+            };
             if let Some((cache, key)) = self.estimates.zip(read.estimate_key()) {
                 cache.insert(key, estimate);
             }

@@ -5,7 +5,7 @@ use super::final_query::run_statement;
 use super::row_copy;
 use crate::exec::Run;
 use crate::session::branches::Branches;
-use crate::session::client_state::ClientState;
+use crate::session::client_state::{ClientState, ConsistentRead};
 use crate::session::settings::UserVariables;
 use crate::session::{ExecResult, Outcome, Session};
 use errors::{AvailabilityError, ReadError};
@@ -15,7 +15,7 @@ use router::bind::gather::GatherRoute;
 /// for its locks, and share no snapshot.
 fn is_possible(client: &ClientState, branches: &Branches) -> bool {
     client.settings.autocommit
-        && !client.transactions.consistent_read.is_on()
+        && client.consistent_read() != ConsistentRead::On
         && !branches.in_transaction()
         && branches.locked().next().is_none()
 }

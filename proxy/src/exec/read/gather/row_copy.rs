@@ -14,6 +14,7 @@ use router::bind::gather::GatherRoute;
 use router::bind::gather::estimate::LockScope;
 use router::plan::dml::staged_write::StagedWrite;
 use std::borrow::Cow;
+use txn::read_validation::ReadValidation;
 
 /// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.
 pub(in crate::exec) async fn copy(
@@ -32,6 +33,15 @@ pub(in crate::exec) async fn copy(
     };
     // A view can lock rows although the statement has no locking clause.
     session.client.statement.write_set.get_mut().locks_reads |= locks != LockScope::Nothing;
+    if let Some(reads) = &mut session.client.statement.reads
+        && locks != LockScope::Nothing
+    {
+        reads.locks = true;
+        // A staged row that stays as it is gets no write, and so no check of its global row lock.
+        if reads.validation == ReadValidation::OnMiss {
+            reads.validation = ReadValidation::Always;
+        }
+    }
     let locking = Locking {
         locks,
         staged,

@@ -6,6 +6,7 @@ use super::source::Sources;
 use crate::session::ExecError;
 use crate::session::client_state::ClientState;
 use crate::worker::Worker;
+use catalog::ShardId;
 use router::analyze::semi_join::SemiJoin;
 use router::bind::args::ParamRef;
 use router::bind::gather::GatherTableRoute;
@@ -52,9 +53,8 @@ pub(super) async fn estimate(
     query: ShardQuery<'_>,
 ) -> Result<ReadEstimate, ExecError> {
     let shards = query.shards;
-    let step = shards.len().saturating_sub(1).max(1);
     let explain = ShardQuery {
-        shards: &Vec::from_iter(shards.iter().copied().step_by(step)),
+        shards: &sampled_shards(shards),
         select: &ReadEstimate::explain_sql(query.select),
         per_shard: &[],
         order: &[],
@@ -71,6 +71,20 @@ pub(super) async fn estimate(
     let mut largest = largest.map(|(_, estimate)| estimate).unwrap_or_default();
     largest.read = largest.read.saturating_mul(shards.len() as u64);
     Ok(largest)
+}
+
+/// Like [`estimate`], on connections that may not be available. The order of the reads is then arbitrary.
+pub(super) async fn try_estimate(mut sources: Sources<'_>, query: ShardQuery<'_>) -> ReadEstimate {
+    sources.use_predicate_settings();
+    if !sources.try_acquire(&sampled_shards(query.shards)).await {
+        return ReadEstimate::default();
+    }
+    estimate(&mut sources, query).await.unwrap_or_default()
+}
+
+fn sampled_shards(shards: &[ShardId]) -> Vec<ShardId> {
+    let step = shards.len().saturating_sub(1).max(1);
+    shards.iter().copied().step_by(step).collect()
 }
 
 /// Reads the estimate in the current row of an EXPLAIN result.

@@ -15,7 +15,7 @@ use catalog::{ShardId, TableName};
 use errors::{AvailabilityError, WriteError};
 use futures_util::future::try_join_all;
 use router::bind::args::time_zone::SessionZone;
-use shard::{ACTIVE_ROLE, Begin, ServerConn, Settings};
+use shard::{ACTIVE_ROLE, Begin, Isolation, ServerConn, Settings};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -152,6 +152,24 @@ impl<'s> Sources<'s> {
         settings.set("autocommit", "DEFAULT");
         self.settings = self.interned(settings);
         self
+    }
+
+    /// Returns other connections for the EXPLAIN of a locking read, if it would start the snapshot of the
+    /// session's transaction: MySQL reads constant rows for it, and ignores the locking clause.
+    pub(super) fn for_locking_explain(&mut self) -> Option<Sources<'_>> {
+        let flavor = self.worker.flavor.get();
+        let starts_snapshot = !flavor.mariadb
+            && self.in_session
+            && self.branches.locked().next().is_none()
+            && self.branches.isolation(self.worker, self.client) == Isolation::RepeatableRead;
+        starts_snapshot.then(|| {
+            let reads = Reads {
+                count: 1,
+                are_filtered: true,
+            };
+            let sources = Sources::for_reads(self.worker, self.client, self.branches, reads);
+            sources.outside_transaction(flavor.isolation_variable())
+        })
     }
 
     fn interned(&self, mut settings: Settings) -> Rc<Settings> {

@@ -12,6 +12,7 @@ use catalog::ShardId;
 use errors::TransactionError;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use peers::call::TableBits;
 use shard::commands::stream_markers::CommitMarkers;
 use shard::{CallStep, Decision, ServerConn, ShardError};
 use std::collections::BTreeMap;
@@ -95,6 +96,13 @@ pub(super) async fn run(
     if let CommitVerdict::Committed { late } = &verdict
         && !late.is_empty()
     {
+        let prepared = branches
+            .iter()
+            .filter(|b| b.wrote && late.contains(&b.shard));
+        session
+            .branches
+            .reads
+            .note_late_commit(prepared.map(|b| b.shard));
         Box::pin(commit_late(session, gid, late, branches)).await;
     }
     let is_complete = matches!(&verdict, CommitVerdict::Committed { late } if late.is_empty());
@@ -304,13 +312,14 @@ async fn send_and_collect(
 ) {
     for shard in list {
         let branch = branches.iter_mut().find(|b| b.shard == *shard);
+        let written = branch.as_ref().map_or(TableBits::ALL, |b| b.written);
         let sent = match branch.map(Branch::idle_conn) {
             // The server has closed the connection, so the request certainly has no effect.
             Some(Ok(conn)) if conn.is_stale() => {
                 Err(BranchResponse::Refused(conn.lost().to_string()))
             }
             Some(Ok(conn)) => {
-                let sent = send(conn, request).await;
+                let sent = send(conn, request, written).await;
                 sent.map_err(|e| BranchResponse::Lost(e.to_string()))
             }
             Some(Err(e)) => Err(BranchResponse::Refused(e.to_string())),
@@ -336,9 +345,13 @@ async fn send_and_collect(
     }
 }
 
-async fn send(conn: &mut ServerConn, request: CommitRequest<'_>) -> Result<(), ShardError> {
+async fn send(
+    conn: &mut ServerConn,
+    request: CommitRequest<'_>,
+    written: TableBits,
+) -> Result<(), ShardError> {
     match request {
-        CommitRequest::Prepare(markers) => conn.send_prepare(markers).await,
+        CommitRequest::Prepare(markers) => conn.send_prepare(written.0, markers).await,
         CommitRequest::Confirm => conn.send_ping().await,
         CommitRequest::Decide(gid, markers) => conn.send_decision(&gid.to_string(), markers).await,
         CommitRequest::Commit => conn.send_commit().await,
