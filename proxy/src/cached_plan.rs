@@ -210,6 +210,14 @@ impl WriteSet {
             })
     }
 
+    /// Notes the targets of a DML statement if the catalog has none of them.
+    fn find_uncataloged(&mut self, ctx: PlanContext<'_>, text: &[u8], lexed: &Lexed) {
+        if self.tables.is_empty() && (self.stored.is_some() || !self.has_unknown_tables) {
+            let stored = Arc::make_mut(self.stored.get_or_insert_default());
+            stored.add_uncataloged(ctx, text, &lexed.tokens);
+        }
+    }
+
     /// Narrows `bits` for a query or DML statement that runs no stored code.
     fn narrowed(mut self, planned: &PlannedStatement, catalog: &Catalog) -> Self {
         let is_plain = matches!(planned.plan, Plan::Query(_) | Plan::Insert(_))
@@ -316,7 +324,10 @@ impl CachedPlan {
         let mentions = IdentifierSet::of(ctx.database, text, &lexed.tokens);
         // Rows are routed by the base table's definition, so DDL on that table must wait for this statement.
         let mentions = mentions.with(planned.view_base_table.as_ref());
-        let changes = WriteSet::of(&planned, text, lexed).narrowed(&planned, ctx.catalog);
+        let mut changes = WriteSet::of(&planned, text, lexed).narrowed(&planned, ctx.catalog);
+        if planned.flags.changes_rows || planned.flags.loads {
+            changes.find_uncataloged(ctx, text, lexed);
+        }
         let changed = changes
             .tables
             .iter()

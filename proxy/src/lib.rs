@@ -26,6 +26,7 @@ mod input_budget;
 mod listener;
 mod login_throttle;
 mod metrics;
+mod partial_commits;
 mod pipeline_eligibility;
 mod pool_size;
 mod pool_snapshots;

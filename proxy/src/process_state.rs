@@ -4,6 +4,7 @@ use crate::auto_increment::Sequences;
 use crate::config::{PoolConfig, ProxyConfig};
 use crate::input_budget::BufferBudget;
 use crate::metrics::Metrics;
+use crate::partial_commits::PartialCommits;
 use crate::pool_snapshots::PublishedPools;
 use crate::registry::Registry;
 use crate::statistics::Statistics;
@@ -72,6 +73,8 @@ pub struct Shared {
     pub(crate) membership: Arc<ProxyMembership>,
     /// Commits that move rows to other shards.
     pub(crate) key_updates: Arc<KeyUpdates>,
+    /// Recent commits that were not atomic.
+    pub(crate) partial_commits: PartialCommits,
     /// Counters.
     pub metrics: Metrics,
     /// Statement statistics.

@@ -153,6 +153,7 @@ impl Proxy {
             writes: Arc::default(),
             membership: Arc::new(membership),
             key_updates: Arc::default(),
+            partial_commits: Default::default(),
             ids: Sequences::new(parts.meta.clone(), peers.clone(), &metrics),
             meta: parts.meta,
             incarnation: parts.incarnation,

@@ -11,6 +11,7 @@ pub mod insert_select;
 pub mod key_sample;
 pub mod key_set;
 pub mod limit;
+mod lock_order;
 pub mod lookup;
 pub mod lookup_join;
 pub mod merge;

@@ -73,3 +73,34 @@ UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id
 SELECT * FROM o ORDER BY id
 SET timestamp = DEFAULT
+-- An ORM's save assigns the sharding key, and often the id, without changing them
+CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, user_id INT NOT NULL, total INT, saves INT DEFAULT 0) COMMENT 'shard by hash(user_id)'
+CREATE TRIGGER orders_new BEFORE INSERT ON orders FOR EACH ROW SET NEW.total = NEW.total + 1000
+INSERT INTO orders (id, user_id, total) VALUES (1, 7, 10), (2, 7, 10), (3, 8, 10), (4, 9, 10)
+UPDATE orders SET user_id = 7, total = 20 WHERE id = 1
+UPDATE orders SET user_id = 7, total = 30 WHERE id = 1 AND user_id = 7
+SELECT * FROM orders ORDER BY id
+CREATE TRIGGER orders_saved BEFORE UPDATE ON orders FOR EACH ROW SET NEW.saves = OLD.saves + 1
+UPDATE orders SET user_id = '7', total = 40 WHERE id = 1
+UPDATE orders SET id = 3, user_id = 8, total = 50 WHERE id = 3
+UPDATE orders SET user_id = 7, total = 60 WHERE id = 99
+UPDATE orders SET id = 99, user_id = 7, total = 60 WHERE id = 99
+UPDATE orders SET user_id = 8, total = 60 WHERE id = 1 AND saves = 99
+UPDATE IGNORE orders SET user_id = 9, total = 65 WHERE id = 4
+BEGIN
+UPDATE orders SET user_id = 7, total = total + 1 WHERE id IN (1, 2, 99)
+UPDATE orders SET user_id = 8, total = 70 WHERE total = 50
+refused: UPDATE orders SET user_id = 7, total = 0 WHERE id IN (1, 3, 4)
+refused: UPDATE orders SET user_id = 8, total = 0 WHERE id = 1 AND user_id = 7
+refused: UPDATE IGNORE orders SET user_id = 8, total = 0 WHERE id = 1
+COMMIT
+INSERT INTO orders (id, user_id, total) VALUES (1, 7, 5) ON DUPLICATE KEY UPDATE user_id = VALUES(user_id), total = VALUES(total)
+SELECT * FROM orders ORDER BY id
+-- A staged UPDATE fires neither DELETE nor AFTER INSERT triggers, unless it moves a row
+CREATE TABLE kept (k INT PRIMARY KEY, v INT) COMMENT 'shard by hash(k)'
+INSERT INTO kept VALUES (1, 0), (2, 0), (3, 0), (4, 0)
+CREATE TRIGGER no_insert AFTER INSERT ON kept FOR EACH ROW SIGNAL SQLSTATE '45000'
+CREATE TRIGGER no_delete BEFORE DELETE ON kept FOR EACH ROW SIGNAL SQLSTATE '45000'
+UPDATE kept SET k = k + 0, v = (SELECT SUM(w) FROM o)
+refused: UPDATE kept SET k = k + 10
+SELECT * FROM kept ORDER BY k

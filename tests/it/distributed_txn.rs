@@ -7,6 +7,7 @@ pub mod compensating;
 pub mod consistent_reads;
 pub mod coordinator_abort;
 pub mod isolation;
+pub mod locked_commit;
 pub mod lost_commit;
 pub mod lost_locks;
 pub mod manual_resolution;

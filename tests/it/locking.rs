@@ -4,6 +4,7 @@ pub mod by_id;
 pub mod deadlocks;
 pub mod dml_subqueries;
 pub mod joins;
+pub mod key_order;
 pub mod key_updates;
 pub mod lock_tables;
 pub mod locking_reads;

@@ -18,7 +18,8 @@ pub use commits::{
     UnlockCommits, WriteGateBusy,
 };
 pub use counters::{
-    Counters, CountersRequest, FAILING_TASK, IDLE_TRANSACTION_S, POOL_STATES, UNORDERED_IDS,
+    Counters, CountersRequest, FAILING_TASK, IDLE_TRANSACTION_S, PARTIAL_COMMIT, POOL_STATES,
+    UNORDERED_IDS,
 };
 pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
 pub use key_updates::{KeyUpdate, KeyUpdateEnded, KeyUpdatesRequest, TableBits};

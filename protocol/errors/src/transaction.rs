@@ -50,7 +50,8 @@ area! {
         "COMMIT failed, and the transaction was rolled back on every shard: {cause}";
 
     /// A shard failed between the first and the last COMMIT of a `LOCK TABLES` transaction, so the
-    /// transaction may be partially committed. The proxy also logs this as an error.
+    /// transaction may be partially committed. The proxy also logs this as an error, and raises the alert
+    /// `TransactionsPartiallyCommitted`.
     PartiallyCommitted { committed: NameList, refused: NameList, unknown: NameList }
         = ER_ERROR_DURING_COMMIT, Aborted, AfterCheck:
         "COMMIT could not be atomic: committed on {committed}; not committed on {refused}; unknown on \
@@ -208,6 +209,12 @@ area! {
     IdenticalRowsNotUndoable { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "A change to one of several identical rows of {table} cannot be undone on a participant shard; add a \
          primary key";
+
+    /// In `compensating` mode, an undo accepts invalid dates such as February 30. It would give a value to a
+    /// stored generated column that is NULL because of such a date.
+    InvalidDateNotUndoable { column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "A change to a row whose generated column {column} has an invalid date cannot be undone on a \
+         participant shard; use a separate transaction";
 
     /// In `compensating` mode, a table with undo log triggers cannot be bulk loaded with both `unique_checks`
     /// and `foreign_key_checks` disabled, because rows could be lost. The proxy prevents this automatically,

@@ -10,8 +10,8 @@ use meta_client::BoxFuture;
 use peers::call::epochs::EpochLag;
 use peers::call::ids::IdRefusal;
 use peers::call::{
-    Counters, FAILING_TASK, IDLE_TRANSACTION_S, KillOutcome, KillRequest, POOL_STATES, SessionView,
-    SessionsRequest, UNORDERED_IDS,
+    Counters, FAILING_TASK, IDLE_TRANSACTION_S, KillOutcome, KillRequest, PARTIAL_COMMIT,
+    POOL_STATES, SessionView, SessionsRequest, UNORDERED_IDS,
 };
 use peers::{CallHandler, PeerCall, PeerReply, SessionScope};
 use shard::PoolCounts;
@@ -193,6 +193,8 @@ impl Shared {
         let failing = failing.map(|(name, task)| (format!("{FAILING_TASK}{name}"), task.restarts));
         let unordered = self.ids.unordered_tables().into_iter();
         let unordered = unordered.map(|table| (format!("{UNORDERED_IDS}{table}"), 1));
+        let partial = self.partial_commits.recent().into_iter();
+        let partial = partial.map(|description| (format!("{PARTIAL_COMMIT}{description}"), 1));
         let idle_s = self.registry.idle_transaction_s();
         let (prepared, prepared_oldest_ms) = self.recovery.in_doubt();
         Counters {
@@ -210,6 +212,7 @@ impl Shared {
                 .chain(rules)
                 .chain(failing)
                 .chain(unordered)
+                .chain(partial)
                 .chain(summed(pools))
                 .collect(),
         }

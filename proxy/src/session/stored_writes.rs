@@ -10,11 +10,15 @@ use crate::cached_plan::ResolvedWrites;
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, Table, TableName};
 use errors::TransactionError;
+use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use router::IdentifierSet;
 use router::analyze::routine::{StoredProgram, StoredWrites};
 use router::plan::ddl::steps::shards_of;
 use shard::{ServerConn, ShardError};
 use std::rc::Rc;
+
+/// The errors for a name that is no permanent table.
+const NO_TABLE: [u16; 2] = [ER_NO_SUCH_TABLE, ER_BAD_DB_ERROR];
 
 impl Branches {
     /// Completes the write set for a shard. Fails if the tables cannot be known.
@@ -28,6 +32,10 @@ impl Branches {
         let set = client.statement.write_set.borrow().clone();
         let is_indirect = |t: &Table| t.is_view() || !t.definition.triggers.is_empty();
         let is_plain = !set.has_unknown_tables
+            && set
+                .stored
+                .as_ref()
+                .is_none_or(|stored| stored.uncataloged.is_empty())
             && !set
                 .tables
                 .iter()
@@ -55,6 +63,7 @@ impl Branches {
             let shard = catalog.shard_name(shard).to_string();
             return Err(TransactionError::StoredProgramNotUndoable { shard }.into());
         }
+        self.check_uncataloged(worker, shard, &writes).await?;
         let names = Rc::new(IdentifierSet::default().with_all(&writes.tables));
         let info = &client.info;
         let in_use = worker
@@ -68,6 +77,35 @@ impl Branches {
         set.may_delete |= writes.may_delete;
         set.is_relative &= !writes.hides_assignments;
         set.tables = writes.tables.into_iter().collect();
+        Ok(())
+    }
+
+    /// Refuses a write to a permanent table that the catalog lacks, because it has no undo log.
+    async fn check_uncataloged(
+        &mut self,
+        worker: &Worker,
+        shard: ShardId,
+        writes: &StoredWrites,
+    ) -> Result<(), ExecError> {
+        for table in &writes.uncataloged {
+            let exists = async |conn: &mut ServerConn| match conn
+                .table_definition(&table.quoted())
+                .await
+            {
+                Err(ShardError::Server { err, .. }) if NO_TABLE.contains(&err.code) => Ok(false),
+                found => found.map(|_| true),
+            };
+            match worker.with_undo_reader(shard, exists).await {
+                Ok(false) => {}
+                Ok(true) => {
+                    let table = table.to_string();
+                    let shard = worker.catalog().shard_name(shard).to_string();
+                    let why = "it is not in the catalog, so it has no undo log".to_string();
+                    return Err(TransactionError::NotUndoable { table, shard, why }.into());
+                }
+                Err(e) => return Err(self.abort_unless_server(e).await),
+            }
+        }
         Ok(())
     }
 }

@@ -86,7 +86,13 @@ impl<'a> Explanation<'a> {
         self.put("access", access(query.access));
         self.tables(&query.tables);
         match &operator {
-            Ok(operator) => self.walk(operator.node(), &[]),
+            Ok(operator) => {
+                for step in query.lock_steps(operator, &cx) {
+                    let item = format!("lock first on {}", self.names(&step.shards));
+                    self.put(&item, String::from_utf8_lossy(&step.text));
+                }
+                self.walk(operator.node(), &[]);
+            }
             Err(refusal) => self.error(refusal),
         }
         remarks(query, &cx, operator.is_ok(), self);

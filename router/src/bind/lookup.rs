@@ -1,13 +1,15 @@
 //! Binds a lookup by a unique key: the rows to find, and the query that finds them.
 
+use crate::Refusal;
 use crate::bind::args::Args;
 use crate::bind::context::RouteContext;
 use crate::bind::explain::Explanation;
 use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
 use crate::parse::value_source::ValueSource;
+use crate::plan::dml::staged_write::is_trigger_refusal;
 use crate::plan::global_keys::KeyTuple;
-use crate::plan::routing::lookup::{RowLookup, UniqueValue, unique_id};
+use crate::plan::routing::lookup::{RowLookup, UniqueValue};
 use crate::plan::select::gather::transfer_encoding::utc_text;
 use crate::plan::select::strategy::Strategy;
 use crate::plan::{Access, QueryPlan, Shards};
@@ -18,7 +20,7 @@ use std::sync::Arc;
 
 /// A plain read takes three statements through an index, so it reads fewer shards than this directly.
 const INDEXED_READ_SHARDS_MIN: usize = 3;
-const ANY_ID: KeyType = KeyType::Integer {
+pub(super) const ANY_ID: KeyType = KeyType::Integer {
     min: i64::MIN as i128,
     max: u64::MAX as i128,
 };
@@ -109,7 +111,11 @@ impl RowLookup {
     }
 
     /// Prefers a lookup by id to `otherwise`, where that avoids locks or a gather.
-    pub(crate) fn lookup_first(&self, cx: &RouteContext<'_>, otherwise: Operator) -> Operator {
+    pub(crate) fn lookup_first(
+        &self,
+        cx: &RouteContext<'_>,
+        otherwise: Result<Operator, Refusal>,
+    ) -> Result<Operator, Refusal> {
         let session = cx.session;
         // Without gap locks, a shard that lacks the row locks nothing.
         let takes_needless_locks =
@@ -123,9 +129,13 @@ impl RowLookup {
             && (self.access != Access::Read || has_index)
             && !session.locked_tables
             && session.choice.allows(Strategy::Lookup)
-            && !matches!(otherwise, Operator::One(_));
+            && match &otherwise {
+                Ok(operator) => !matches!(operator, Operator::One(_)),
+                // Only a row that moves makes the triggers an obstacle.
+                Err(refusal) => is_trigger_refusal(refusal) && !self.assigned.is_empty(),
+            };
         match is_useful.then(|| self.lookup_route(cx)).flatten() {
-            Some(route) => Operator::Lookup(Box::new(route)),
+            Some(route) => Ok(Operator::Lookup(Box::new(route))),
             None => otherwise,
         }
     }
@@ -180,7 +190,11 @@ impl RowLookup {
         ids.dedup();
         let table = &self.keyed.table;
         let list = Vec::from_iter(ids.iter().map(i128::to_string));
-        let condition = format!("{} IN ({})", quote_name(unique_id(table)?), list.join(", "));
+        let column = quote_name(self.id_column()?);
+        let mut condition = format!("{column} IN ({})", list.join(", "));
+        if self.is_descending {
+            condition += &format!(" ORDER BY {column} DESC");
+        }
         (!ids.is_empty()).then(|| WantedRows {
             count: ids.len(),
             select: select_sharding_keys(table, &condition, ids.len()),

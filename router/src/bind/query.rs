@@ -74,7 +74,7 @@ impl QueryPlan {
         };
         match lookup.shard_of_same_key(&cx.args) {
             Some(shard) => Ok(Operator::One(shard)),
-            None => Ok(lookup.lookup_first(cx, self.by_target(cx)?)),
+            None => lookup.lookup_first(cx, self.by_target(cx)),
         }
     }
 

@@ -10,11 +10,13 @@ use crate::bind::node::{Child, Node, Properties, Steps};
 use crate::plan::Shards;
 use crate::plan::ddl::steps::shards_of;
 use crate::plan::dml::write_by_key::{WriteByKey, WriteTarget};
-use crate::plan::global_keys::RowValues;
+use crate::plan::global_keys::{RowValues, StoredValue};
 use crate::plan::locking::subquery_locks::with_shared_subqueries;
 use crate::plan::select::sql_template::SqlTemplate;
 use crate::plan::select::strategy::Strategy;
+use catalog::KeyUsage;
 use sql::Lexed;
+use std::collections::BTreeMap;
 
 /// A write by primary key with the values of one execution.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub struct WriteByKeyRoute {
     pub query: Option<FilterText>,
     head: FilterText,
     order: FilterText,
+    /// The values that every row must already have, by their position in the input.
+    restated: BTreeMap<usize, Option<StoredValue>>,
 }
 
 impl WriteByKey {
@@ -56,6 +60,15 @@ impl WriteByKey {
         let join = self.join.as_ref().and_then(|join| join.route(cx, &shards));
         let query = self.input_query(cx);
         let head = self.render_locking(&self.head, cx)?;
+        let keys = &self.target.keys;
+        let mut restated = BTreeMap::new();
+        for key in &self.restated {
+            let at = keys.position(&key.column)?;
+            restated.insert(
+                at,
+                keys.columns[at].evaluate(key.value, KeyUsage::Store, args)?,
+            );
+        }
         (!target_shards.is_empty() && (join.is_some() || query.is_some())).then(|| {
             WriteByKeyRoute {
                 target: self.target.clone(),
@@ -69,6 +82,7 @@ impl WriteByKey {
                 query,
                 head,
                 order: self.order.render(args),
+                restated,
             }
         })
     }
@@ -104,6 +118,13 @@ impl WriteByKeyRoute {
                 || row[*at].as_deref().is_none_or(is_datetime)
         };
         keys.primary()?.columns.iter().all(is_valid).then_some(row)
+    }
+
+    /// True if the statement leaves the sharding key and the id of `row` as they are.
+    pub fn keeps_keys(&self, row: &RowValues) -> bool {
+        self.restated
+            .iter()
+            .all(|(at, value)| row.get(*at) == Some(value))
     }
 
     /// The statement that writes `rows`.

@@ -3,5 +3,6 @@
 pub mod key_literals;
 pub mod key_locks;
 pub(crate) mod lock_clause;
+pub(crate) mod lock_order;
 pub(crate) mod reference_locks;
 pub mod subquery_locks;

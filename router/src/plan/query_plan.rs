@@ -8,6 +8,7 @@ use crate::parse::statement_flags::StatementFlags;
 use crate::parse::value_source::ValueSource;
 use crate::plan::dml::staged_write::{KeyTracking, StagedWrite, TrackedChange};
 use crate::plan::dml::write_by_key::WriteByKey;
+use crate::plan::locking::lock_order::LockOrder;
 use crate::plan::locking::reference_locks::DirectLockPlan;
 use crate::plan::routing::impossible_where::ImpossibleCondition;
 use crate::plan::routing::lookup::RowLookup;
@@ -101,6 +102,8 @@ pub struct QueryPlan {
     pub cross_shard: Option<Box<CrossShardPlan>>,
     /// Row ids or key assignments that may narrow the statement to one shard although `target` does not.
     pub(crate) lookup: Option<Box<RowLookup>>,
+    /// The order in which a locking read of a short key list locks its rows.
+    pub(crate) lock_order: Option<Box<LockOrder>>,
 }
 
 /// The strategies for executing a statement that combines rows of several shards.
@@ -167,6 +170,7 @@ impl QueryPlan {
     fn with_gather(self, gather: Result<Gather, Refusal>) -> Self {
         Self {
             target: Target::Gathered,
+            lock_order: None,
             cross_shard: Some(Box::new(CrossShardPlan::by(gather))),
             ..self
         }

@@ -7,6 +7,7 @@ use catalog::column_type::TypeParts;
 use catalog::definition::{Column, Generated, TableDefinition};
 use catalog::global_index::ValueClass;
 use sql::ident::{name_of, quote_name};
+use sql::splice::Splices;
 use sql::{Flavor, LexMode, Lexed, TokenKind};
 
 /// Returns the first generated column that is stored or indexed and whose value depends on the session.
@@ -68,6 +69,50 @@ fn depends(column: &Column, definition: &TableDefinition, known: &[&Column]) -> 
         by_zone || by_day || by_setting || column_at(at).is_some_and(|c| known.contains(&c))
     };
     column.base_type() == "timestamp" || (0..tokens.len()).any(depends_at)
+}
+
+/// Returns the expression of a stored, nullable column that may convert a value to a date, as a trigger
+/// computes it for `row`. For an invalid date, it is NULL or not depending on `sql_mode`.
+pub fn date_expression(column: &Column, row: &str) -> Option<String> {
+    const DATE_WORDS: [&str; 9] = [
+        "date",
+        "day",
+        "interval",
+        "month",
+        "quarter",
+        "timestamp",
+        "to_seconds",
+        "week",
+        "year",
+    ];
+    let expression = as_sql(
+        column
+            .generated
+            .as_ref()
+            .filter(|g| g.stored && column.nullable)?,
+    );
+    let text = expression.as_bytes();
+    let mut uses_dates = false;
+    let mut splices = Splices::default();
+    for token in Lexed::new(text, LexMode::default(), Flavor::default())
+        .ok()?
+        .tokens
+    {
+        let range = token.range();
+        match token.kind {
+            TokenKind::QuotedName => splices.replace(range.start..range.start, format!("{row}.")),
+            TokenKind::Word => {
+                uses_dates |= DATE_WORDS
+                    .iter()
+                    .any(|word| expression[range.clone()].contains(word))
+            }
+            _ => {}
+        }
+    }
+    // A server may show other characters inexactly.
+    String::from_utf8(splices.apply(text))
+        .ok()
+        .filter(|sql| uses_dates && sql.is_ascii())
 }
 
 /// Returns the expression without the escapes that MySQL adds when it shows one.

@@ -35,6 +35,7 @@ async fn mysql_shards_lock_the_same_rows_as_a_single_server() {
         locking_reads::fill(&mut site.session().await).await;
     }
     crate::locking::by_id::no_gaps_are_locked(&sites[0]).await;
+    crate::locking::key_order::check(&sites[0]).await;
     skip_locked::check_workers(&sites).await;
     skip_locked::check_unordered_limit(&sites[0]).await;
     skip_locked::check_string_and_date_keys(&sites[0]).await;

@@ -7,11 +7,13 @@ use super::lock_bypass::LockBypass;
 use super::name::{self, DEFINER, GID, RELATIVE, SYSTEM_COLUMNS, UNDOING};
 use super::table::UndoTable;
 use catalog::TableName;
+use errors::TransactionError;
 use errors::number::{
     ER_BAD_FIELD_ERROR, ER_CANT_AGGREGATE_2COLLATIONS, ER_COLUMNACCESS_DENIED_ERROR,
     ER_KEY_DOES_NOT_EXITS, ER_NO_SUCH_TABLE, ER_TABLEACCESS_DENIED_ERROR,
     ER_WRONG_VALUE_COUNT_ON_ROW,
 };
+use schema::generated_columns;
 use sql::ident::{quote_name, quote_qualified};
 
 /// Errors for a missing column, collation, privilege, index or table: a table has changed since the trigger
@@ -77,6 +79,9 @@ impl UndoTable {
             if let RowChange::Update { .. } = change {
                 log = self.refuse_irreversible_cascades() + &self.unless_skipped(&log);
             }
+            if !matches!(change, RowChange::Insert { .. }) {
+                log = self.refuse_invalid_dates() + &log;
+            }
             let body = format!(
                 "{}IF {GID} IS NOT NULL OR {} AND {UNDOING} IS NULL THEN {}\
                  IF {GID} IS NOT NULL THEN {log}END IF; END IF; ",
@@ -92,6 +97,21 @@ impl UndoTable {
             }
         };
         name::EVENTS.into_iter().zip(changes).map(trigger).collect()
+    }
+
+    /// SQL that rejects the change of a row whose generated column is NULL, but would get a value from an
+    /// undo. A trigger has the `sql_mode` of undo connections, which allows invalid dates.
+    fn refuse_invalid_dates(&self) -> String {
+        let refusals = self.definition.columns.iter().filter_map(|column| {
+            let value = generated_columns::date_expression(column, "OLD")?;
+            let name = quote_name(&column.name);
+            let column = column.name.clone();
+            let refusal = name::signal(TransactionError::InvalidDateNotUndoable { column });
+            Some(format!(
+                "IF OLD.{name} IS NULL AND ({value}) IS NOT NULL THEN {refusal}END IF; "
+            ))
+        });
+        refusals.collect()
     }
 
     /// Returns a trigger that checks this table's global row locks along foreign keys. Writes continue if it

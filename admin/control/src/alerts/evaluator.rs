@@ -8,7 +8,7 @@ use crate::alert_state::AlertCondition;
 use crate::status_board::CURRENT_MS;
 use admin_types::counters::CounterList;
 use meta_client::clock::now_ms;
-use peers::call::{FAILING_TASK, IDLE_TRANSACTION_S, UNORDERED_IDS};
+use peers::call::{FAILING_TASK, IDLE_TRANSACTION_S, PARTIAL_COMMIT, UNORDERED_IDS};
 use shard::HealthStatus;
 use stats::LoadTotals;
 use std::collections::BTreeMap;
@@ -77,6 +77,7 @@ impl Evaluator {
         ));
         tasks(&counters, &mut out);
         unordered_ids(&counters, &mut out);
+        partial_commits(&counters, &mut out);
         let found = self.inspections.critical(cluster, config, now_ms).await;
         out.extend(found.iter().map(|f| {
             let text = format!("{}; {}", f.text, f.advice);
@@ -241,6 +242,21 @@ fn unordered_ids(counters: &CounterList, out: &mut Vec<AlertCondition>) {
                 proxy has none left; check its connections to the metadata service and the other proxies";
             out.push(warning("IdsUnordered", subject, text));
         }
+    }
+}
+
+/// Reports the recent commits that may have succeeded on only some of their shards.
+fn partial_commits(counters: &CounterList, out: &mut Vec<AlertCondition>) {
+    let names = counters
+        .proxies
+        .iter()
+        .flat_map(|proxy| proxy.counts.keys());
+    for (session, outcome) in
+        names.filter_map(|name| name.strip_prefix(PARTIAL_COMMIT)?.split_once(": "))
+    {
+        let text =
+            format!("a commit was not atomic: {outcome}; check and repair the rows that it wrote");
+        out.push(critical("TransactionsPartiallyCommitted", session, text));
     }
 }
 

@@ -20,6 +20,9 @@ pub const FAILING_TASK: &str = "failing_task_";
 /// Name prefix of a counter that exists while a table's recent AUTO_INCREMENT values may be out of order.
 pub const UNORDERED_IDS: &str = "unordered_ids_of_";
 
+/// Name prefix of a counter that exists after a partial commit. `session: outcome by shard` follows.
+pub const PARTIAL_COMMIT: &str = "partial_commit_of_";
+
 /// Counters of a proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {

@@ -1,6 +1,7 @@
 //! Runs any operator, as the root of a tree or as a child.
 
 use crate::exec::backend::leased;
+use crate::exec::lock::key_order;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
 use crate::exec::read::validate;
 use crate::exec::transaction::snapshot;
@@ -21,6 +22,10 @@ pub(super) fn run_operator<'a>(
         let properties = operator.properties();
         if properties.needs_validation {
             Box::pin(validate::check(session, properties.shards, 0, run)).await?;
+        }
+        // The inputs of other operators lock in parallel.
+        if run.plan.flags.locking && run.sink.is_client() {
+            Box::pin(key_order::lock(session, tree.plan, operator, run)).await?;
         }
         let profiled = session.client.statement.profile.enter(properties.name, b"");
         let is_hidden =

@@ -113,6 +113,9 @@ async fn lock_rows(
     // A join repeats rows, and an outer join returns NULLs for a missing one.
     let mut seen = HashSet::new();
     rows.retain(|row| row.iter().any(Option::is_some) && seen.insert(row.clone()));
+    if !rows.iter().all(|row| route.keeps_keys(row)) {
+        return Err(NoResult::Declined("a sharding key or an id changes"));
+    }
     Ok(rows)
 }
 

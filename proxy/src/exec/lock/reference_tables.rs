@@ -26,7 +26,8 @@ pub(crate) async fn run(session: &mut Session, shards: &[ShardId], run: Run<'_>)
 }
 
 async fn lock(session: &mut Session, shards: &[ShardId], run: Run<'_>) -> Result<(), ExecError> {
-    scatter::send(session, shards, run).await?;
+    let request = leased::request(session, run);
+    scatter::send(session, shards, &request, run).await?;
     let watch = session.watch_lock_waits();
     let mut failed = None;
     let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);

@@ -7,7 +7,7 @@ mod contention;
 mod drain;
 mod gap_locks;
 mod limit_locking;
-mod request;
+pub(crate) mod request;
 mod shard_reads;
 mod skip_locked;
 mod skip_locked_keys;

@@ -3,6 +3,7 @@
 use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::{Part, RelayOptions};
+use crate::exec::backend::request::Request;
 use crate::exec::sink::DiscardSink;
 use crate::exec::sink::writer::SinkWriter;
 use crate::exec::transaction::{cross_shard_write, key_updates};
@@ -20,6 +21,8 @@ pub(crate) async fn run(session: &mut Session, shards: &[ShardId], run: Run<'_>)
     if session.client.statement.move_watch.is_some() {
         return Box::pin(run_with(session, shards, run, async |_| Ok(()))).await;
     }
+    let request = leased::request(session, run);
+    send(session, shards, &request, run).await?;
     Ok(relay_rows(session, shards, Part::Last, run).await?.0)
 }
 
@@ -30,6 +33,8 @@ pub(crate) async fn run_with(
     run: Run<'_>,
     before_end: impl AsyncFnOnce(&mut Session) -> Result<(), ExecError>,
 ) -> ExecResult {
+    let request = leased::request(session, run);
+    send(session, shards, &request, run).await?;
     let (outcome, warnings) = relay_rows(session, shards, Part::Middle, run).await?;
     if outcome.error.is_none() {
         before_end(session).await?;
@@ -37,6 +42,18 @@ pub(crate) async fn run_with(
         SinkWriter::new(session, run).end(session, warnings);
     }
     Ok(outcome)
+}
+
+/// Runs a locking read in place of the statement, and discards its rows.
+pub(crate) async fn run_for_locks(
+    session: &mut Session,
+    shards: &[ShardId],
+    request: &Request,
+    run: Run<'_>,
+) -> Result<(), ExecError> {
+    send(session, shards, request, run).await?;
+    let (outcome, _) = relay_rows(session, shards, Part::Last, run.with_sink(&DiscardSink)).await?;
+    outcome.into_result().map(drop)
 }
 
 /// Relays the rows of all shards; returns the outcome and the warning count. `last_part` applies to the last
@@ -47,7 +64,6 @@ async fn relay_rows(
     last_part: Part,
     run: Run<'_>,
 ) -> Result<(Outcome, u16), ExecError> {
-    send(session, shards, run).await?;
     let watch = session.watch_lock_waits();
     let deadlock = watch.as_ref().map(lock_waits::Watch::victim_flag);
     let mut outcome = Outcome {
@@ -111,14 +127,14 @@ async fn relay_rows(
     Ok((outcome, warnings))
 }
 
-/// Sends the statement to each shard in ascending order, so that two sessions never wait for each other's
+/// Sends the request to each shard in ascending order, so that two sessions never wait for each other's
 /// connections.
 pub(crate) async fn send(
     session: &mut Session,
     shards: &[ShardId],
+    request: &Request,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
-    let request = leased::request(session, run);
     let flags = run.plan.flags;
     leased::acquire_all(session, shards, flags).await?;
     if request.is_prepared() {
@@ -127,7 +143,7 @@ pub(crate) async fn send(
     }
     let time = cross_shard_write::common_time(&session.client).filter(|_| flags.clock);
     for (n, &shard) in shards.iter().enumerate() {
-        let queued = leased::send(session, shard, &request, flags, time.as_deref()).await?;
+        let queued = leased::send(session, shard, request, flags, time.as_deref()).await?;
         if let Err(err) = queued {
             // The preceding shards accepted the statement and will respond.
             discard(session, &shards[..n], None).await?;

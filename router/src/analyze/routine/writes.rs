@@ -5,12 +5,14 @@ use crate::analyze::context::PlanContext;
 use crate::analyze::program::Program;
 use crate::analyze::stored_code::is_compound;
 use crate::analyze::table_references::referenced_tables;
+use crate::parse::tokens::{INSERT_MODIFIERS, TablePositions, is_any_word_at};
 use crate::parse::trigger_guard;
 use catalog::definition::{RowAccess, TriggerAnalysis};
 use catalog::routine::{RoutineId, RoutineKind};
 use catalog::{Catalog, SameName, TableName};
-use sql::cursor::Cursor;
-use sql::{Flavor, LexMode, Lexed, Statement, Token};
+use sql::cursor::{Cursor, is_op_at};
+use sql::ident::name_of;
+use sql::{Flavor, LexMode, Lexed, Op, Statement, Token};
 use std::collections::BTreeSet;
 
 /// Maximum number of bodies to read for one statement.
@@ -30,6 +32,8 @@ pub enum StoredProgram {
 pub struct StoredWrites {
     /// The base tables.
     pub tables: BTreeSet<TableName>,
+    /// Names that the catalog lacks: temporary tables, aliases, or tables that only a shard knows.
+    pub uncataloged: BTreeSet<TableName>,
     /// Stored code may delete rows.
     pub may_delete: bool,
     /// The statement's text does not show all that is assigned.
@@ -121,6 +125,34 @@ impl StoredWrites {
         }
     }
 
+    /// Adds the names that a text may modify as tables, although the catalog lacks them.
+    pub fn add_uncataloged(&mut self, ctx: PlanContext<'_>, text: &[u8], tokens: &[Token]) {
+        let positions = TablePositions::new(text, tokens);
+        let name_at = |at: usize| name_of(text, *tokens.get(at)?);
+        let table_at = |at: usize| {
+            Some(if is_op_at(tokens, at + 1, Op::Dot) {
+                TableName::new(name_at(at)?, name_at(at + 2)?)
+            } else {
+                TableName::new(ctx.database?, name_at(at)?)
+            })
+        };
+        // INTO is optional, and a body has its verbs anywhere.
+        let follows = |at: usize, words: &[&str]| is_any_word_at(text, tokens, at - 1, words);
+        let follows_verb =
+            |at| follows(at, &["INSERT", "REPLACE"]) || follows(at, &INSERT_MODIFIERS);
+        let places = (1..tokens.len()).filter(|at| {
+            (positions.contains(*at) || follows_verb(*at))
+                && !is_any_word_at(text, tokens, *at, &["INTO", "IGNORE"])
+        });
+        let mut names = BTreeSet::from_iter(places.filter_map(table_at));
+        let program = Program::new(text, tokens);
+        names.retain(|name| {
+            ctx.catalog.table(&name.database, &name.table).is_none()
+                && program.may_modify(&name.table)
+        });
+        self.uncataloged.extend(names);
+    }
+
     fn add_program(&mut self, program: StoredProgram) {
         self.hides_assignments = true;
         if self.programs.len() > PROGRAMS_MAX {
@@ -174,6 +206,7 @@ impl StoredWrites {
 
     fn add_body(&mut self, ctx: PlanContext<'_>, body: Program<'_>) {
         self.is_unknown |= body.may_bypass_undo();
+        self.add_uncataloged(ctx, body.text, body.tokens);
         self.may_delete |= body.has_any(&["DELETE", "REPLACE"]);
         self.add_text(ctx, body.text, body.tokens, &|table| body.may_modify(table));
     }

@@ -163,6 +163,7 @@ fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableNam
         tables,
         pin: None,
         lookup: None,
+        lock_order: None,
         cross_shard: None,
     })
 }

@@ -17,6 +17,7 @@ pub use key_tracking::{KeyTracking, TrackedChange};
 pub(in crate::plan) use reference_search::searched_write_refusal;
 pub use row_statement::RowStatement;
 pub use staging_table::{ROW_COLUMN, StagingDefinition, StagingTable};
+pub(crate) use triggers::is_trigger_refusal;
 pub use upsert::Upsert;
 
 use crate::Refusal;
@@ -173,6 +174,10 @@ impl Planner<'_> {
                 ..f
             })),
             (Ok(cross_shard), Err(_)) => Ok(self.only_staged(cross_shard)),
+            // A lookup may show that the sharding key keeps its value.
+            (Err(why), Ok(f)) if is_trigger_refusal(&why) && analysis.is_some_and(updates_key) => {
+                Ok(Plan::Query(f.refused(why)))
+            }
             (Err(why), Ok(_)) if moves => Err(why),
             (Err(why), Ok(mut f)) => {
                 let mut cross_shard = CrossShardPlan::refused(why);
@@ -206,7 +211,13 @@ impl Planner<'_> {
     ) -> Result<CrossShardPlan, Refusal> {
         let staged = self.check_change(analysis, why)?;
         let plan = self.staged(self, keyed, analysis, why.into(), staged.clone());
-        match analysis.and_then(|a| self.write_by_key(a, &staged, plan.is_ok())) {
+        // A staged UPDATE fails when it has to move a row of a table with triggers.
+        let has_triggers = staged
+            .targets
+            .iter()
+            .any(|t| !t.definition.triggers.is_empty());
+        let can_stage = plan.is_ok() && (self.deletes() || !has_triggers);
+        match analysis.and_then(|a| self.write_by_key(a, &staged, can_stage)) {
             None => plan,
             by_key => Ok(CrossShardPlan {
                 by_key,
@@ -501,6 +512,7 @@ impl Planner<'_> {
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
             lookup: None,
+            lock_order: None,
             cross_shard: Some(Box::new(cross_shard)),
         })
     }

@@ -40,6 +40,15 @@ pub(crate) struct WriteByKey {
     pub head: SqlTemplate,
     /// ORDER BY, or nothing. The write has it too, for unique keys, foreign keys and triggers.
     pub order: SqlTemplate,
+    /// The assignments that must turn out to change nothing.
+    pub restated: Vec<RestatedKey>,
+}
+
+/// A constant for the sharding key or the id. An ORM's save assigns them the values that they already have.
+#[derive(Debug, Clone)]
+pub(crate) struct RestatedKey {
+    pub column: String,
+    pub value: ValueSource,
 }
 
 /// The table of a write by primary key.
@@ -94,7 +103,12 @@ impl Planner<'_> {
         {
             return None;
         }
-        let keys = self.input_keys(block, table)?;
+        let restated = if can_stage {
+            Vec::new()
+        } else {
+            restated_keys(analysis, block, table)?
+        };
+        let keys = self.input_keys(block, table, &restated)?;
         let qualifier = quote_name(&analysis.instances[*found].label) + ".";
         let mut items = keys.select_list(&qualifier);
         if block.limit.is_some() && block.order_by.is_empty() {
@@ -133,6 +147,7 @@ impl Planner<'_> {
             },
             head: write_head(block, instance)?,
             order: order_clause(&block.order_by)?,
+            restated,
         })
     }
 
@@ -193,7 +208,12 @@ impl Planner<'_> {
     }
 
     /// The columns that the input must return; `None` if rows may move, or cannot be named by literals.
-    fn input_keys(self, block: &Block<'_>, table: &Arc<Table>) -> Option<Arc<GlobalKeys>> {
+    fn input_keys(
+        self,
+        block: &Block<'_>,
+        table: &Arc<Table>,
+        restated: &[RestatedKey],
+    ) -> Option<Arc<GlobalKeys>> {
         let locator = GlobalKeys::locator(table)?;
         let mut primary = locator.primary()?.columns.iter();
         if !primary.all(|at| JoinKeyType::of(&locator.columns[*at].column).is_some()) {
@@ -201,17 +221,11 @@ impl Planner<'_> {
         }
         let mut is_tracked = !table.options.global_indexes.is_empty();
         if let BlockKind::Update(update) = block.kind {
-            let changed = changed_columns(update);
+            let mut changed = changed_columns(update);
+            changed.retain(|name| restated.iter().all(|key| key.column != *name));
             is_tracked = changed.iter().any(|c| table.is_globally_unique_column(c));
             let is_fixed = |name: &String| {
-                table
-                    .sharding()
-                    .is_some_and(|s| s.key_index(name).is_some())
-                    || table
-                        .definition
-                        .column(name)
-                        .is_none_or(|c| c.auto_increment)
-                    || is_tracked && locator.position(name).is_some()
+                is_key_or_id(table, name) || is_tracked && locator.position(name).is_some()
             };
             // The new values of global keys are read by the old primary key.
             let mut parts = locator.columns.iter();
@@ -227,6 +241,37 @@ impl Planner<'_> {
             Some(Arc::new(locator))
         }
     }
+}
+
+/// True for a column of the sharding key, the AUTO_INCREMENT column, and an unknown column.
+fn is_key_or_id(table: &Table, name: &str) -> bool {
+    table
+        .sharding()
+        .is_some_and(|s| s.key_index(name).is_some())
+        || table
+            .definition
+            .column(name)
+            .is_none_or(|c| c.auto_increment)
+}
+
+/// The assignments that may change the sharding key or the id; `None` unless all are constants.
+fn restated_keys(
+    analysis: &Analysis<'_>,
+    block: &Block<'_>,
+    table: &Table,
+) -> Option<Vec<RestatedKey>> {
+    let mut restated = Vec::new();
+    if let BlockKind::Update(update) = block.kind {
+        let changed = changed_columns(update);
+        for assignment in &block.assignments {
+            let column = assignment.column.last()?.value.clone();
+            if changed.contains(&column) && is_key_or_id(table, &column) {
+                let value = source(analysis.tokens, assignment.value.expr)?;
+                restated.push(RestatedKey { column, value });
+            }
+        }
+    }
+    Some(restated)
 }
 
 /// True if an UPDATE may change a column without assigning it.

@@ -36,6 +36,15 @@ pub(crate) struct RowLookup {
     pub(crate) lock: Option<TableLock>,
     pub(crate) access: Access,
     pub(crate) keeps_unique_keys: bool,
+    /// The statement locks its ids from the highest to the lowest.
+    pub(crate) is_descending: bool,
+}
+
+impl RowLookup {
+    /// The column of [`Self::ids`].
+    pub(crate) fn id_column(&self) -> Option<&str> {
+        unique_id(&self.keyed.table)
+    }
 }
 
 /// The value that conditions require of a unique key.
@@ -106,6 +115,7 @@ impl Planner<'_> {
             limit,
             lock,
             access,
+            is_descending: false,
         })
     }
 
@@ -178,7 +188,10 @@ fn keeps_unique_keys(block: &Block<'_>, table: &Table) -> bool {
         .iter()
         .flat_map(|key| key.parts())
         .map(|part| part.name);
-    definition.triggers.is_empty()
+    definition
+        .triggers
+        .iter()
+        .all(|trigger| !trigger.event.ends_with("UPDATE"))
         && columns.all(|name| {
             !changed.iter().any(|column| column.is_name(name))
                 && definition

@@ -85,7 +85,8 @@ impl Planner<'_> {
                         self.with_key_tracking(plan, analysis.as_ref())?
                     }
                 };
-                self.with_lookup(plan, analysis.as_ref())
+                let plan = self.with_lookup(plan, analysis.as_ref());
+                self.with_lock_order(plan, analysis.as_ref())
             }
             (_, common) => self.other(statement, &common)?,
         };
@@ -212,6 +213,7 @@ impl Planner<'_> {
             tables: self.names.tables.iter().map(|t| t.name.clone()).collect(),
             pin: None,
             lookup: None,
+            lock_order: None,
             cross_shard: None,
         }
     }

@@ -192,6 +192,7 @@ impl Planner<'_> {
             })),
             tables: names,
             lookup: None,
+            lock_order: None,
             cross_shard: None,
             ..f
         }))

@@ -1,7 +1,8 @@
 //! An undo reverses what triggers and routines wrote, and runs no user trigger.
 
 use super::statements::{BEGIN, abort_then_commit_on};
-use super::{direct, two_sessions};
+use super::{abort_commit, direct, two_sessions};
+use crate::distributed_txn::atomic::wait_for;
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
@@ -88,8 +89,17 @@ async fn writes_of_stored_code_are_undone_and_clients_cannot_skip_triggers() {
     let current: String = c.query_first("SELECT DATABASE()").await.unwrap().unwrap();
     let create =
         format!("USE {db}; CREATE OR REPLACE TEMPORARY TABLE own SELECT g(); USE {current}");
-    let shards = [direct(&mut c, 0).await, direct(&mut owner, 1).await];
-    abort_then_commit_on(&mut c, shards, &create).await;
+    let mut closed = Conn::new(c.opts().clone()).await.unwrap();
+    let mode = "SET shardwright_transaction_mode = compensating";
+    run(
+        &mut closed,
+        &[&format!("USE {current}"), mode, BEGIN[0], BEGIN[1], &create],
+    )
+    .await;
+    let mut participant = direct(&mut owner, 1).await;
+    let created = "SELECT COUNT(*) FROM by_create";
+    abort_commit(&mut closed, wait_for(&mut participant, created, 1)).await;
+    wait_for(&mut participant, created, 0).await;
 
     // Dynamic SQL is accepted only if it can reach no sharded table.
     run(&mut c, &["DROP TABLE t"]).await;

@@ -1,8 +1,10 @@
 //! Tables that an undo could not restore exactly can be written only on the coordinator.
 
-use super::two_sessions;
+use super::statements::BEGIN;
+use super::{abort_commit, direct, two_sessions};
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
+use mysql_async::prelude::Queryable;
 
 /// Additional columns and options of a table, and the reason why a participant refuses to write it, if any.
 const TABLES: &[(&str, Option<&str>)] = &[
@@ -66,4 +68,46 @@ async fn participants_refuse_temporal_tables_and_session_dependent_columns() {
         }
         run(&mut c, &["COMMIT"]).await;
     }
+}
+
+#[tokio::test]
+async fn changes_that_no_undo_reverses_do_not_outlive_an_abort() {
+    let [mut c, mut owner] = two_sessions("compensating").await;
+    let schema = [
+        "CREATE DATABASE far DEFAULT SHARD s2",
+        "USE far",
+        "CREATE TABLE dates (id INT PRIMARY KEY, c CHAR(10), g DATE AS (CAST(c AS DATE)) STORED)",
+        "INSERT IGNORE INTO dates (id, c) VALUES (1, '2021-02-30'), (2, '2021-02-20'), (3, NULL), (4, 'x')",
+        "CREATE PROCEDURE writes () BEGIN INSERT unlisted VALUES (1); END",
+    ];
+    run(&mut owner, &schema).await;
+    run(
+        &mut direct(&mut owner, 1).await,
+        &["CREATE TABLE unlisted (v INT)"],
+    )
+    .await;
+    run(&mut c, &BEGIN).await;
+    run(&mut c, &["USE far", "DELETE FROM dates WHERE id > 1"]).await;
+    for (sql, why) in [
+        ("DELETE FROM dates", "invalid date"),
+        ("UPDATE dates SET c = NULL", "invalid date"),
+        ("CALL writes()", "not in the catalog"),
+        ("INSERT INTO unlisted VALUES (1)", "not in the catalog"),
+    ] {
+        let (code, text) = error_of(&mut c, sql).await;
+        assert!(code == 1235 && text.contains(why), "{sql}: {text}");
+    }
+    run(
+        &mut c,
+        &[
+            "CREATE TEMPORARY TABLE own (v INT)",
+            "INSERT INTO own VALUES (1)",
+        ],
+    )
+    .await;
+    let ((code, text), _) = abort_commit(&mut c, async {}).await;
+    assert!(
+        c.query_drop("SELECT v FROM own").await.is_err(),
+        "{code}: {text}"
+    );
 }

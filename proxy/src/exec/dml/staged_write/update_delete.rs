@@ -15,6 +15,7 @@ use router::plan::dml::staged_write::{
 };
 use shard::{Batch, RowStream};
 use smallvec::SmallVec;
+use sql::Statement;
 use sql::insert::InsertVerb;
 
 /// The indexes of the writer's statements.
@@ -109,6 +110,11 @@ impl<'a> Classifier<'a> {
 
     /// Refuses a row move that would behave differently from an update on a single server.
     fn check_move(&self) -> Result<(), ExecError> {
+        if let Some(trigger) = self.table.definition.triggers.first() {
+            let table = self.table.name.to_string();
+            let why = format!("{} would fire for a row whose key changes", trigger.name);
+            return Err(WriteError::StagedTrigger { table, why }.into());
+        }
         match self.referred_by.clone() {
             Some(by) => {
                 let table = self.table.name.to_string();
@@ -150,7 +156,8 @@ pub(super) async fn write(
     run: Run<'_>,
 ) -> Result<u64, ExecError> {
     let mut triggers = staging.table.definition.triggers.iter();
-    let has_triggers = triggers.any(|t| t.event.ends_with("DELETE"));
+    let has_triggers =
+        run.plan.statement != Statement::Update && triggers.any(|t| t.event.ends_with("DELETE"));
     if has_triggers {
         // Triggers see times in the client's time zone.
         let settings = client_settings(&session.worker, &session.client);

@@ -21,7 +21,7 @@ pub(super) fn request(
 }
 
 /// Builds a request for `text` with the client statement's parameters at the indexes `params`.
-pub(super) fn request_with(
+pub(crate) fn request_with(
     worker: &Worker,
     client: &ClientState,
     text: &[u8],

@@ -82,3 +82,13 @@ pub(super) fn release_undo_log(
         });
     }
 }
+
+/// Closes the connections whose provisional commit may have changed temporary tables, and thereby the
+/// session. No undo reaches those tables, so a retry would apply the changes twice.
+pub(super) fn discard_temporary_tables(provisional: &[ShardId], branches: &mut [Branch]) {
+    for branch in branches {
+        if provisional.contains(&branch.shard) && branch.pins.may_have_tables() {
+            branch.lease.discard();
+        }
+    }
+}

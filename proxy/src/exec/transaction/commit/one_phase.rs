@@ -10,7 +10,7 @@ use crate::session::transaction::Transaction;
 use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::ShardId;
-use errors::TransactionError;
+use errors::{NameList, TransactionError};
 use futures_util::future::join_all;
 use shard::ShardError;
 use std::pin::pin;
@@ -21,9 +21,11 @@ use txn::one_phase::{BranchResult, Outcome as Verdict, evaluate};
 pub(super) const SESSION_ENDED: &str = "the session was terminated before the shard responded";
 
 /// Commits the branches without preparing them. Those that only hold locks end last, so that the next holder
-/// sees the changes.
+/// sees the changes, and their loss does not make the commit partial.
 pub(super) async fn run(session: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
-    let only_locks = |branch: &Branch| branch.work() == BranchWork::Locked;
+    let only_locks = |branch: &Branch| {
+        branch.work() == BranchWork::Locked || branch.pins.locked_tables && !branch.wrote
+    };
     let mut boundary = branches.len();
     if branches.iter().any(|b| b.wrote) {
         branches.sort_by_key(only_locks);
@@ -46,7 +48,11 @@ pub(super) async fn run(session: &mut Session, branches: &mut [Branch]) -> Resul
 
 async fn commit_together(session: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
     let _gate_permit = match branches.iter().filter(|b| b.wrote).nth(1) {
-        Some(second) => Box::pin(pass_gate(&session.worker, second.shard, branches)).await,
+        Some(second) => {
+            let permit = Box::pin(pass_gate(&session.worker, second.shard, branches)).await;
+            check_connections(&session.worker, branches)?;
+            permit
+        }
         None => None,
     };
     let worker = &session.worker;
@@ -90,10 +96,30 @@ async fn commit_together(session: &mut Session, branches: &mut [Branch]) -> Resu
             responses.next().flatten().unwrap_or_else(late),
         )
     }));
-    if let Err(ExecError::Gone) = ended {
-        return Err(ExecError::Gone);
+    // A partial commit must raise its alert even if the client is gone.
+    let result = client_result(session, &results);
+    match ended {
+        Err(ExecError::Gone) => Err(ExecError::Gone),
+        _ => result,
     }
-    client_result(&session.worker, &results)
+}
+
+/// Rolls back all branches, by closing their connections, if one was lost since [`check_branches_live`].
+fn check_connections(worker: &Worker, branches: &mut [Branch]) -> Result<(), ExecError> {
+    let lost = branches.iter_mut().find_map(|branch| {
+        let is_live = branch.idle_conn().is_ok_and(|conn| !conn.is_stale());
+        (!is_live).then_some(branch.shard)
+    });
+    let Some(shard) = lost else {
+        return Ok(());
+    };
+    branches.iter_mut().for_each(|b| b.lease.discard());
+    count(&worker.shared.metrics.commits_refused);
+    let cause = format!(
+        "it lost the connection to shard {}",
+        worker.catalog().shard_name(shard)
+    );
+    Err(TransactionError::RolledBack { cause }.into())
 }
 
 /// Waits for the consistent snapshots of the tables that the branches have changed.
@@ -110,7 +136,8 @@ async fn pass_gate(worker: &Worker, shard: ShardId, branches: &[Branch]) -> Opti
 }
 
 /// Turns the responses of the branches into the client's result, and updates the commit metrics.
-fn client_result(worker: &Worker, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
+fn client_result(session: &Session, results: &[(ShardId, BranchResult)]) -> Result<(), ExecError> {
+    let worker = &session.worker;
     if let [(shard, BranchResult::Unknown(cause))] = results {
         let shard = worker.catalog().shard_name(*shard).to_string();
         let cause = cause.clone();
@@ -131,14 +158,22 @@ fn client_result(worker: &Worker, results: &[(ShardId, BranchResult)]) -> Result
             unknown,
         } => {
             let catalog = worker.catalog();
-            let names = |list: &[ShardId]| list.iter().map(|s| catalog.shard_name(*s)).collect();
+            let names =
+                |list: &[ShardId]| NameList::from_iter(list.iter().map(|s| catalog.shard_name(*s)));
+            let id = session.client.info.id;
+            worker.shared.partial_commits.record(format!(
+                "session {id}: committed on {}; not committed on {}; unknown on {}",
+                names(&committed),
+                names(&refused),
+                names(&unknown)
+            ));
             let error = TransactionError::PartiallyCommitted {
                 committed: names(&committed),
                 refused: names(&refused),
                 unknown: names(&unknown),
             };
             count(&metrics.commits_partial);
-            tracing::error!(%error, "transaction was partially committed");
+            tracing::error!(session = id, %error, "transaction was partially committed");
             Err(error.into())
         }
     }

@@ -116,6 +116,8 @@ pub(super) async fn run(
         .begin_step(CallStep::Statement);
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         compensation::release_undo_log(&session.worker, gid, commit.provisional(), branches);
+    } else {
+        compensation::discard_temporary_tables(commit.provisional(), branches);
     }
     let result = conclude(&session.worker, gid, verdict);
     match ended {

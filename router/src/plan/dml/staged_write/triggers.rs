@@ -3,11 +3,12 @@
 //! client's.
 
 use super::{StagedEffect, StagedWrite};
+use crate::Refusal;
 use crate::analyze::views;
 use crate::plan::Planner;
 use catalog::definition::{ForeignKey, RowAccess, Trigger};
 use catalog::{Catalog, Table, TableName};
-use errors::WriteError;
+use errors::{Cause, WriteError};
 use sql::insert::InsertVerb;
 use std::sync::Arc;
 
@@ -52,8 +53,9 @@ impl Planner<'_> {
                 is_at("DELETE"),
                 !staged.ignores && staged.targets.len() == 1,
             ),
-            // Changed rows are rewritten, and unchanged rows are not written at all.
-            StagedEffect::Changed => return false,
+            // Changed rows are rewritten by an upsert, and unchanged rows are not written at all. A row
+            // that would be deleted and inserted fails the statement.
+            StagedEffect::Changed => (is_at("UPDATE") || is_at("BEFORE INSERT"), false),
         };
         // Shards receive the rows in a different order; only new rows with the same key keep theirs.
         let keeps_order = staged.effect != StagedEffect::Changed || trigger.is_row_local();
@@ -83,6 +85,14 @@ impl Planner<'_> {
             .flat_map(move |t| views::read_by(self.ctx.catalog, t));
         named.cloned().chain(base_tables)
     }
+}
+
+/// True if a write cannot be staged because of its table's triggers.
+pub(crate) fn is_trigger_refusal(refusal: &Refusal) -> bool {
+    matches!(
+        refusal.cause(),
+        Cause::Write(WriteError::StagedTrigger { .. })
+    )
 }
 
 /// The tables that a trigger may change, including through further triggers and foreign keys.
