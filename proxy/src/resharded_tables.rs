@@ -34,7 +34,7 @@ pub(crate) enum Buffering {
     Cutover,
     /// At most until this time. An ALTER TABLE is safe without it, but statements can then get errors.
     Alter(Instant),
-    /// Until this DDL job is in the change stream.
+    /// Until this DDL job has ended, or is in the change stream.
     Hold(JobId),
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn unnamed_tables() -> TableName {
     TableName::new("", "tables of stored programs")
 }
 
-/// Returns the state of the writes that DDL jobs hold for the change stream. No claim lets them pass.
+/// Returns the state of the writes that DDL jobs hold. No claim lets them pass.
 fn held_writes(catalog: &Catalog) -> Vec<(Vec<TableName>, ReshardState)> {
     let state_of = |job: &Job| {
         let table = ReshardedTable {
@@ -90,7 +90,11 @@ fn held_writes(catalog: &Catalog) -> Vec<(Vec<TableName>, ReshardState)> {
         };
         Some((job.streamed()?.held.clone(), state))
     };
-    let jobs = catalog.jobs.values().filter(|_| catalog.is_streaming());
+    // A hold for the sake of a statement in the change stream ends with the stream.
+    let applies = |job: &&Job| {
+        catalog.is_streaming() || job.streamed().is_some_and(|s| s.statement.is_none())
+    };
+    let jobs = catalog.jobs.values().filter(applies);
     jobs.filter_map(state_of).collect()
 }
 

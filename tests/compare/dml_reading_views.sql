@@ -59,8 +59,8 @@ DELETE FROM s WHERE id IN (SELECT t_id FROM nested)
 error 1242: UPDATE t SET v = (SELECT w FROM large)
 error 1054: UPDATE t SET v = (SELECT nothing FROM large)
 refused: UPDATE t SET v = (SELECT MAX(third) * 30000 FROM thirds)
-skipped on postgres: refused: UPDATE t SET v = (SELECT COUNT(*) FROM above)
-skipped on postgres: refused: UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
+skipped on postgres: UPDATE t SET v = (SELECT COUNT(*) FROM above)
+UPDATE t SET v = 0 WHERE id IN (SELECT w FROM kept)
 refused: UPDATE t SET v = 30000 * (SELECT third FROM thirds WHERE t_id = 3)
 refused: UPDATE t JOIN (SELECT * FROM thirds) d ON d.t_id = t.id + 1 SET v = third * 30000
 -- Other statements lose the same precision

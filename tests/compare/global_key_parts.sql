@@ -50,6 +50,12 @@ error 1062: INSERT INTO d (id, t) VALUES (4, 'qr')
 error 1062: INSERT INTO d (id, b) VALUES (4, '%_2')
 error 1062: INSERT INTO d (id, b) VALUES (4, '!!')
 INSERT INTO d (id, t, b) VALUES (4, 'ab', 'a '), (5, 'a%', '%%')
+-- The lowest or the highest characters follow a prefix that is spelled differently.
+INSERT INTO d (id, t) VALUES (10, CONCAT('ssb', REPEAT('\t', 65532))), (11, CONCAT('ssc', REPEAT('😀', 16383)))
+error 1062: INSERT INTO d (id, t) VALUES (12, 'ßb')
+error 1062: INSERT INTO d (id, t) VALUES (14, 'ßc')
+DELETE FROM d WHERE id >= 10
+refused: CREATE TABLE huge (id INT PRIMARY KEY, t LONGTEXT COLLATE utf8mb4_unicode_ci, UNIQUE (t(3))) COMMENT 'shard by hash(id)'
 UPDATE d SET t = 'abcdef' WHERE id = 1
 error 1062: UPDATE d SET t = CONCAT(t, 'cz') WHERE id = 4
 INSERT INTO d (id, t) VALUES (6, 'abcxyz') ON DUPLICATE KEY UPDATE v = 1, t = VALUES(t)

@@ -34,6 +34,19 @@ refused: DELETE FROM tree WHERE (SELECT COUNT(tree_id) FROM leaf WHERE leaf.k >=
 DELETE FROM tree WHERE EXISTS (SELECT 1 FROM leaf WHERE tree.id = leaf.tree_id AND leaf.k = 4)
 SELECT * FROM leaf ORDER BY k
 ALTER TABLE tree ADD n INT, ALGORITHM = COPY
+-- Rows further down a cascade.
+CREATE TABLE buyer (id INT PRIMARY KEY) COMMENT 'shard by hash(id)'
+CREATE TABLE cart (buyer_id INT, n INT, PRIMARY KEY (buyer_id, n), FOREIGN KEY (buyer_id) REFERENCES buyer (id) ON DELETE CASCADE) COMMENT 'shard by hash(buyer_id)'
+CREATE TABLE item (buyer_id INT, n INT, PRIMARY KEY (buyer_id, n), FOREIGN KEY (buyer_id, n) REFERENCES cart (buyer_id, n) ON DELETE CASCADE) COMMENT 'shard by hash(buyer_id)'
+CREATE VIEW items AS SELECT * FROM item
+INSERT INTO buyer VALUES (1), (2), (3), (4)
+INSERT INTO cart SELECT id, id FROM buyer
+INSERT INTO item SELECT * FROM cart
+refused: DELETE FROM buyer WHERE (SELECT COUNT(*) FROM item WHERE item.n <> buyer.id) > 2
+refused: DELETE FROM buyer WHERE (SELECT COUNT(*) FROM items WHERE items.n <> buyer.id) > 2
+DELETE FROM buyer WHERE EXISTS (SELECT 1 FROM item WHERE item.buyer_id = buyer.id) ORDER BY id LIMIT 1
+DELETE FROM buyer WHERE EXISTS (SELECT 1 FROM cart c JOIN item i ON i.buyer_id = c.buyer_id AND i.n = c.n WHERE c.buyer_id = buyer.id) ORDER BY id LIMIT 1
+SELECT * FROM item ORDER BY n
 -- Documents keep their types when passed through triggers.
 CREATE TABLE docs (id INT NOT NULL PRIMARY KEY, j JSON, n INT) COMMENT 'shard by hash(id)'
 INSERT INTO docs VALUES (1, JSON_OBJECT('a', 12345678901234567890.50, 'd', DATE '2024-01-01'), 0), (2, NULL, 0), (3, NULL, 0)

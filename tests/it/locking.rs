@@ -11,3 +11,4 @@ pub mod locking_reads;
 pub mod reference_by_key;
 pub mod reference_rows;
 pub mod skip_locked;
+pub mod view_sources;

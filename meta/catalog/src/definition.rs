@@ -75,6 +75,11 @@ impl Column {
         is_text && !self.collation.is_empty() && !is_lossless
     }
 
+    /// Returns true if the collation can equate strings of different lengths, such as `ß` and `ss`.
+    pub fn has_expansions(&self) -> bool {
+        self.collation.ends_with("_ai_ci") || self.collation.contains("_unicode_")
+    }
+
     /// Returns true for a generated column whose expression may name the column `other`.
     fn may_read(&self, other: &str) -> bool {
         let Some(Generated { expression, .. }) = &self.generated else {

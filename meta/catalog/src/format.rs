@@ -77,6 +77,11 @@ impl Command {
             Command::Stream(_) => 8,
             Command::Set { name, .. } if name == CONSISTENT_READ_USERS => 9,
             Command::AsJobOwner { command, .. } => command.format(),
+            Command::StartReshard(job)
+                if job.conversion().is_some_and(|(_, c)| c.time.is_some()) =>
+            {
+                8
+            }
             Command::StartReshard(job) if job.objects.is_some() => 7,
             Command::JobSteps(steps) => steps
                 .iter()

@@ -361,8 +361,9 @@ area! {
 
     /// While the change stream is on, writes to a table and to related tables wait from the start of a schema
     /// change to its end, even if the job is paused. They fail after `proxy.cutover_wait_ms`.
+    /// The same applies while a column of a sharded or reference table becomes AUTO_INCREMENT.
     WritesHeld { table: String, job: u64 } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
-        "Lock wait timeout exceeded: DDL job {job} on {table} holds writes until it is in the change stream. \
+        "Lock wait timeout exceeded: DDL job {job} on {table} holds writes until all shards have the change. \
          Retry later; if SHOW DDL JOBS lists it as paused, run shardctl job resume {job}";
 
     /// Consumers of the change stream get a statement only when all shards have applied it.

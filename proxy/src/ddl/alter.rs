@@ -235,7 +235,17 @@ impl DdlExecutor<'_> {
         let mut timer = None;
         let deadline = Instant::now() + limit;
         if self.stage_of(job).is_some() && !job.resumed {
-            match Box::pin(self.take_table(job, plan, limit)).await {
+            let taken = async {
+                let release = self.take_table(job, plan, limit).await?;
+                // Rows may have been written since the first check.
+                for action in actions {
+                    if let AlterAction::MakeAutoIncrement { column, .. } = action {
+                        self.check_add_auto_increment(entry, column).await?;
+                    }
+                }
+                Ok(release)
+            };
+            match Box::pin(taken).await {
                 Ok(release) => timer = release,
                 Err(stop) => {
                     self.abandon_unless_begun(job).await?;

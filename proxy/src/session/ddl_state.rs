@@ -37,6 +37,8 @@ pub(crate) struct DdlState {
     pub is_drop: bool,
     /// The statement changes neither rows nor their format, so the change stream needs no writes held.
     pub keeps_rows: bool,
+    /// The statement makes a column AUTO_INCREMENT on several shards, so writes wait until it has ended.
+    pub adds_sequence: bool,
     /// The statement has NOWAIT.
     pub has_nowait: bool,
     /// The job that the statement started or resumed last.

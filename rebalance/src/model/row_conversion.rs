@@ -1,8 +1,11 @@
 //! How the rows of a table that is rebuilt become those of its shadow table.
 
+use catalog::column_type::TypeParts;
 use catalog::definition::{Column, TableDefinition};
 use catalog::reshard::{Conversion, TableMove};
-use schema::definition_change::{DefinitionChange, KeyFit, converts_alike, implicit_default};
+use schema::definition_change::{
+    DefinitionChange, KeyFit, converts_alike, defaults_to_now, implicit_default,
+};
 use sql::ident::quote_name;
 use sql::literal::quote_string;
 
@@ -41,6 +44,15 @@ fn settings(conversion: &Conversion) -> String {
         Some(zone) => format!(", time_zone = {}", quote_string(zone)),
     };
     format!("sql_mode = {}{zone}", quote_string(&conversion.sql_mode))
+}
+
+/// The value of NOW() at `time`. Setting the session's clock instead would backdate the binlog.
+fn time_value(time: &str, column: &Column) -> String {
+    let digits = TypeParts::of(column).first.unwrap_or(0);
+    format!(
+        "FROM_UNIXTIME(TRUNCATE(CAST({} AS DECIMAL(20, 6)), {digits}))",
+        quote_string(time)
+    )
 }
 
 fn retyped(change: &DefinitionChange<'_>) -> Option<[String; 2]> {
@@ -101,6 +113,10 @@ impl RowConversion {
         let counts = Vec::from_iter(values.iter().map(|(old, _)| format!("COUNT({old})")));
         let constant = |c| Some((implicit_default(c)?.to_string(), c));
         values.extend(change.added_without_default().filter_map(constant));
+        if let Some(time) = conversion.and_then(|c| c.time.as_deref()) {
+            let columns = change.added().filter(|column| defaults_to_now(column));
+            values.extend(columns.map(|column| (time_value(time, column), column)));
+        }
         let items = values
             .iter()
             .map(|(value, c)| format!("{value} AS {}", quote_name(&c.name)));

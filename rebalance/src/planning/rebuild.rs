@@ -7,7 +7,7 @@ use catalog::reshard::{
 };
 use catalog::table_record::{PlacementRecord, TableRecord};
 use catalog::{Catalog, GroupId, Placement, SameName, Sharding, Table, TableName};
-use schema::definition_change::{DefinitionChange, implicit_default, is_exact};
+use schema::definition_change::{DefinitionChange, defaults_to_now, implicit_default, is_exact};
 use schema::global_index::alter::unenforceable_keys;
 use schema::key::sharding_key;
 use sql::ddl::AlterClauses;
@@ -46,6 +46,8 @@ pub struct RebuildRequest<'a> {
     pub sql_mode: &'a str,
     /// The session's time zone; empty for the server's default.
     pub time_zone: &'a str,
+    /// The statement's time, in seconds since 1970.
+    pub time: Option<&'a str>,
     /// True if the job waits for `shardctl reshard cutover`.
     pub postpones_cutover: bool,
 }
@@ -92,6 +94,10 @@ pub fn plan_rebuild(
         time_zone: change
             .depends_on_time_zone()
             .then(|| request.time_zone.to_string()),
+        time: request
+            .time
+            .filter(|_| change.added().any(defaults_to_now))
+            .map(str::to_string),
         moves_rows,
         is_reversible: change.is_reversible(),
         needs_index_check,
@@ -249,6 +255,10 @@ fn check_session(
         Err("the statement changes the sharding key together with other things")
     } else if change.depends_on_time_zone() && has_timestamp_key(change.from) {
         Err("the new values depend on the time zone, and the primary key has a TIMESTAMP")
+    } else if change.computes_with_clock() {
+        Err(
+            "the default of a new column is an expression of the current time, which advances meanwhile",
+        )
     } else if change.computes_defaults() && request.table.placement == Placement::Reference {
         Err("each shard would compute its own default values")
     } else {

@@ -300,6 +300,11 @@ impl GatherTable {
             fallback_fetches: None,
             pushdown_failed: false,
         };
+        // No row has changed since LOCK TABLES, which allows a view's tables only through the view.
+        copied
+            .table
+            .view_locking
+            .take_if(|_| cx.session.locked_tables);
         copied.fallback_fetches = copied.needs_session().then(|| fetches(false));
         copied
     }

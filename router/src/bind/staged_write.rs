@@ -12,7 +12,9 @@ use crate::bind::insert_select::InsertSelectRoute;
 use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
 use crate::parse::value_source::ValueSource;
-use crate::plan::dml::staged_write::{StagedEffect, StagedWrite, TrackedChange, Upsert};
+use crate::plan::dml::staged_write::{
+    AssignedId, StagedEffect, StagedWrite, TrackedChange, Upsert,
+};
 use catalog::{
     Catalog, KeyColumn, KeyType, KeyUsage, KeyValue, Placement, ShardId, Table, TableName,
 };
@@ -116,6 +118,20 @@ impl TrackedChange {
         };
         let params = params_before(self.condition.start)..params_before(self.condition.end);
         (text.concat(), params.collect())
+    }
+}
+
+impl AssignedId {
+    /// The id, unless the row has it already or the column cannot hold it.
+    pub fn new_id(&self, args: &Args<'_>) -> Option<u64> {
+        let max = self.table.auto_increment.as_ref()?.max.into();
+        let kind = KeyType::Integer { min: 0, max };
+        let value = |source| args.key_value(source, &kind, KeyUsage::Store).ok();
+        match (value(self.value)?, &self.selected[..]) {
+            (id, [own]) if value(*own).as_ref() == Some(&id) => None,
+            (KeyValue::Number(id), _) => u64::try_from(id).ok(),
+            _ => None,
+        }
     }
 }
 

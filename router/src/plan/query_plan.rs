@@ -6,7 +6,7 @@ use crate::analyze::information_schema::SchemaLookup;
 use crate::analyze::instance::TableInstanceId;
 use crate::parse::statement_flags::StatementFlags;
 use crate::parse::value_source::ValueSource;
-use crate::plan::dml::staged_write::{KeyTracking, StagedWrite, TrackedChange};
+use crate::plan::dml::staged_write::{AssignedId, KeyTracking, StagedWrite, TrackedChange};
 use crate::plan::dml::write_by_key::WriteByKey;
 use crate::plan::locking::lock_order::LockOrder;
 use crate::plan::locking::reference_locks::DirectLockPlan;
@@ -104,6 +104,8 @@ pub struct QueryPlan {
     pub(crate) lookup: Option<Box<RowLookup>>,
     /// The order in which a locking read of a short key list locks its rows.
     pub(crate) lock_order: Option<Box<LockOrder>>,
+    /// The AUTO_INCREMENT values that an UPDATE assigns.
+    pub assigned_ids: Vec<AssignedId>,
 }
 
 /// The strategies for executing a statement that combines rows of several shards.

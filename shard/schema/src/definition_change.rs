@@ -5,8 +5,10 @@ use crate::collation_weights::charset_of;
 use catalog::SameName;
 use catalog::column_type::TypeParts;
 use catalog::definition::{Column, Generated, IndexedColumn, TableDefinition, UniqueKey};
+use router::StatementFlags;
 use sql::ddl::AlterAction;
 use sql::ident::quote_name;
+use sql::{Flavor, LexMode, Lexed};
 
 /// Two definitions of a table, and the columns that they share.
 #[derive(Debug, Clone)]
@@ -112,6 +114,21 @@ pub fn implicit_default(column: &Column) -> Option<&'static str> {
     }
 }
 
+/// Returns true if a column's default is the current time, with the column's own precision.
+pub fn defaults_to_now(column: &Column) -> bool {
+    let default = column
+        .default
+        .as_deref()
+        .unwrap_or_default()
+        .to_ascii_lowercase();
+    let digits = default
+        .strip_prefix("current_timestamp")
+        .map(|rest| rest.trim_matches(['(', ')']));
+    let precision = TypeParts::of(column).first.map(|digits| digits.to_string());
+    matches!(column.base_type(), "datetime" | "timestamp")
+        && digits == Some(&precision.unwrap_or_default())
+}
+
 impl<'d> DefinitionChange<'d> {
     /// Pairs the columns by their names in `from` and in `to`. Generated columns of `to` are not copied.
     pub fn new<'n>(
@@ -163,6 +180,18 @@ impl<'d> DefinitionChange<'d> {
         };
         self.added()
             .any(|c| c.default.as_deref().is_some_and(|d| !is_constant(d)))
+    }
+
+    /// Returns true if the default of an added column reads the clock, other than by [`defaults_to_now`].
+    pub fn computes_with_clock(&self) -> bool {
+        let others = self.added().filter(|column| !defaults_to_now(column));
+        others
+            .filter_map(|column| column.default.as_deref())
+            .any(|default| {
+                let text = default.as_bytes();
+                let lexed = Lexed::new(text, LexMode::default(), Flavor::default());
+                lexed.is_ok_and(|lexed| StatementFlags::of(text, &lexed.tokens).clock)
+            })
     }
 
     /// Returns true if a row may not fit the new definition. CHECK constraints are not considered.

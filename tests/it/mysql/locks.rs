@@ -36,6 +36,7 @@ async fn mysql_shards_lock_the_same_rows_as_a_single_server() {
     }
     crate::locking::by_id::no_gaps_are_locked(&sites[0]).await;
     crate::locking::key_order::check(&sites[0]).await;
+    crate::locking::view_sources::check_latest_rows(&sites).await;
     skip_locked::check_workers(&sites).await;
     skip_locked::check_unordered_limit(&sites[0]).await;
     skip_locked::check_string_and_date_keys(&sites[0]).await;

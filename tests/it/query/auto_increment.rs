@@ -3,6 +3,7 @@
 
 use crate::harness::cluster::{connect, connect_as, database, error_of, plain, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::schema_change::stored_objects::run;
 use crate::security::logins::{PASSWORD, users};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
@@ -472,4 +473,22 @@ async fn ids_ascend_across_the_workers_of_one_proxy() {
         }
     }
     cluster.stop();
+}
+
+#[tokio::test]
+async fn ids_that_an_update_assigns_are_not_generated_again() {
+    let (mut c, _) = database().await;
+    for rule in ["REFERENCE", "HASH (k) TRUST UNIQUE (id)", "HASH (k)"] {
+        let key = if rule == "HASH (k)" { "id, k" } else { "id" };
+        let create = format!(
+            "CREATE TABLE t (id INT AUTO_INCREMENT, k INT, PRIMARY KEY ({key})) SHARD BY {rule}"
+        );
+        run(&mut c, &[&create, "INSERT INTO t (k) VALUES (1)"]).await;
+        for (value, id) in [("5000", 5000), ("'6000'", 6000), ("id + 1000", 7000)] {
+            let update = format!("UPDATE t SET id = {value} WHERE k = 1");
+            run(&mut c, &[&update, "REPLACE INTO t (k) VALUES (2)"]).await;
+            assert!(c.last_insert_id() > Some(id), "{rule}: {update}");
+        }
+        run(&mut c, &["DROP TABLE t"]).await;
+    }
 }

@@ -1,9 +1,10 @@
 //! A schema change that fails on one shard leaves the table unchanged on all shards.
 
 use crate::harness::cluster::{database, error_of};
+use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::{run, shards};
-use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Row};
 
 #[tokio::test]
 async fn alter_that_fails_validation_on_one_shard_changes_nothing() {
@@ -174,4 +175,40 @@ async fn alter_that_fails_on_the_last_shard_is_reverted() {
         ],
     )
     .await;
+}
+
+#[tokio::test]
+async fn rows_without_an_id_that_commit_during_the_alter_are_not_numbered_by_each_shard() {
+    let (mut c, db) = database().await;
+    let mut writer = Conn::new(c.opts().clone()).await.unwrap();
+    let mut observer = Conn::new(c.opts().clone()).await.unwrap();
+    let statements = [
+        &format!("USE {db}"),
+        "CREATE TABLE t (k INT PRIMARY KEY, id INT, KEY (id)) SHARD BY HASH (k)",
+        "BEGIN",
+        "INSERT INTO t (k) VALUES (1), (4)",
+    ];
+    run(&mut writer, &statements).await;
+    let alter = format!("ALTER TABLE {db}.t MODIFY id INT AUTO_INCREMENT");
+    let commit = async {
+        eventually("the ALTER TABLE has a job", async || {
+            let jobs: Vec<Row> = observer.query("SHOW DDL JOBS").await.unwrap();
+            let mut cells = jobs.into_iter().flat_map(Row::unwrap);
+            cells.any(|cell| cell == alter.as_str().into())
+        })
+        .await;
+        run(&mut writer, &["COMMIT"]).await;
+    };
+    let ((code, text), ()) = tokio::join!(error_of(&mut c, &alter), commit);
+    assert_eq!(code, 1235, "{text}");
+    run(
+        &mut c,
+        &[
+            "UPDATE t SET id = k",
+            &alter,
+            "INSERT INTO t (k) VALUES (2)",
+        ],
+    )
+    .await;
+    assert!(c.last_insert_id() > Some(4));
 }

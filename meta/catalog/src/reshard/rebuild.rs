@@ -35,6 +35,9 @@ pub struct Conversion {
     pub sql_mode: String,
     /// The time zone in which values are converted, if it matters. An empty name is the server's default.
     pub time_zone: Option<String>,
+    /// The statement's time in seconds since 1970, if a new column has it as its default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time: Option<String>,
     /// True if the sharding key changes so that rows may belong to other shards.
     pub moves_rows: bool,
     /// True if the new rows can be converted back without loss.

@@ -96,6 +96,10 @@ impl DdlExecutor<'_> {
             clauses: request.clauses,
             sql_mode: &self.sql_mode_on(self.shards_of(table)[0]).await?,
             time_zone: time_zone.unwrap_or_default().trim_matches('\''),
+            time: self
+                .clock
+                .as_deref()
+                .or(self.client.settings.all.get("timestamp")),
             postpones_cutover: self.client.online_ddl == OnlineDdlMode::Postpone,
         };
         let mut job = match plan_rebuild(&catalog, planned) {

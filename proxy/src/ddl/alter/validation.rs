@@ -58,7 +58,7 @@ pub(crate) fn depends_on_rows(table: &Table, actions: &[AlterAction], run: Run<'
 impl DdlExecutor<'_> {
     /// Refuses to make a column AUTO_INCREMENT if each shard would number existing rows independently.
     pub(crate) async fn check_add_auto_increment(
-        &self,
+        &mut self,
         table: &Table,
         column: &str,
     ) -> Result<(), ExecError> {
@@ -68,9 +68,11 @@ impl DdlExecutor<'_> {
         if shards.len() < 2 || known.is_none_or(|c| c.auto_increment) {
             return Ok(());
         }
+        self.client.ddl.adds_sequence = !self.is_under_locks();
+        let executor = &*self;
         let queries = join_all(shards.into_iter().map(|shard| async move {
-            let mut conn = self.connect_privileged(shard).await?;
-            let zero_is_value = self.client.settings.zero_is_value;
+            let mut conn = executor.connect_privileged(shard).await?;
+            let zero_is_value = executor.client.settings.zero_is_value;
             conn.has_rows_without_id(&table.name, column, zero_is_value)
                 .await
         }));

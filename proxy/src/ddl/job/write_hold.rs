@@ -1,5 +1,6 @@
 //! Holds writes while the change stream is on, from before the first shard applies DDL until the barrier.
-//! Rows written in between would precede the statement in the stream.
+//! Rows written in between would precede the statement in the stream. Writes are also held while a column
+//! becomes AUTO_INCREMENT, because each shard would number the new rows by itself.
 //!
 //! The hold only keeps new statements out. Each server's metadata lock waits for the earlier transactions.
 
@@ -51,7 +52,8 @@ impl DdlExecutor<'_> {
     /// cascades itself, so parents and children are among them.
     pub(crate) fn tables_to_hold(&self, objects: &[TableName]) -> Vec<TableName> {
         let catalog = self.worker.catalog();
-        if !catalog.is_streaming() || self.client.ddl.keeps_rows {
+        let ddl = &self.client.ddl;
+        if !ddl.adds_sequence && (!catalog.is_streaming() || ddl.keeps_rows) {
             return Vec::new();
         }
         let mut tables = Vec::new();
@@ -69,7 +71,7 @@ impl DdlExecutor<'_> {
 
     /// Refuses a job whose writers cannot be held, because they are already in a server.
     pub(super) async fn check_holdable(&self, job: &ActiveJob) -> Result<(), ExecError> {
-        if self.tables_to_hold(&job.objects).is_empty() {
+        if !self.worker.catalog().is_streaming() || self.tables_to_hold(&job.objects).is_empty() {
             return Ok(());
         }
         if self.is_under_locks() {

@@ -35,6 +35,12 @@ pub(super) async fn run_with_fallbacks(
     mut replicas: Option<ReplicaRead>,
     run: Run<'_>,
 ) -> ExecResult {
+    for assigned in &query.assigned_ids {
+        let id = assigned.new_id(&run.route_context(session).args);
+        if let Some(id) = id {
+            Box::pin(session.worker.shared.ids.observe(assigned.table.id, id)).await?;
+        }
+    }
     // As on a server, a statement that opens no table does not consume SET TRANSACTION.
     let keeps_next = run.plan.flags.keeps_conditions && !session.branches.in_transaction();
     let next = session.branches.next.take_if(|_| keeps_next);

@@ -29,6 +29,7 @@ pub(crate) mod table_estimates;
 pub(crate) mod table_sink;
 pub(crate) mod temp_tables;
 mod view_collation;
+mod view_locks;
 
 use self::connection::GatherConn;
 use self::final_query::run_statement;

@@ -10,6 +10,7 @@ use crate::bind::gather::fetch::{RELEVANCE_COLUMN, TableFetch};
 use crate::bind::key_set::KeySet;
 use crate::plan::Shards;
 use crate::plan::select::gather::NO_LIMIT;
+use crate::plan::select::gather::view_locks::ViewLocking;
 use catalog::ShardId;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
@@ -49,6 +50,8 @@ pub struct TableRead<'r> {
     is_looked_up: bool,
     /// The pushed-down ORDER BY and LIMIT.
     first: Option<&'r str>,
+    /// The derived table that is read instead of a view.
+    expansion: Option<String>,
 }
 
 impl<'r> TableRead<'r> {
@@ -62,7 +65,26 @@ impl<'r> TableRead<'r> {
             locked: Vec::new(),
             is_looked_up: false,
             first: fetch.first.as_deref(),
+            expansion: None,
         }
+    }
+
+    /// This read of a view that the server does not merge, so that it locks the rows of the base tables.
+    /// `None` if that is impossible.
+    pub fn with_expanded_view(&self, lock: &[u8]) -> Option<Self> {
+        let view = &self.copied.table;
+        let alias = &view.name.table;
+        let derived = match view.view_locking.as_ref()? {
+            ViewLocking::Merged(expansion) => expansion
+                .as_ref()?
+                .derived_table(alias, std::str::from_utf8(lock).ok()),
+            // The client's own clause, such as SKIP LOCKED, does not reach into this view.
+            ViewLocking::Expanded(expansion) => expansion.derived_table(alias, None),
+        };
+        Some(Self {
+            expansion: Some(derived),
+            ..self.clone()
+        })
     }
 
     /// This read without its ORDER BY and LIMIT.
@@ -166,7 +188,8 @@ impl<'r> TableRead<'r> {
     }
 
     pub(super) fn select_list(&self, columns: &str, order: &[usize], index: &str) -> Vec<u8> {
-        let table = self.copied.table.name.quoted();
+        let name = self.copied.table.name.quoted();
+        let table = self.expansion.as_ref().unwrap_or(&name);
         let mut out = format!("SELECT {columns}").into_bytes();
         if let Some(relevance) = &self.copied.relevance {
             out.extend_from_slice(b", ");

@@ -164,6 +164,7 @@ fn on_one_shard(planner: Planner<'_>, shard: ShardId, tables: SmallVec<[TableNam
         pin: None,
         lookup: None,
         lock_order: None,
+        assigned_ids: Vec::new(),
         cross_shard: None,
     })
 }

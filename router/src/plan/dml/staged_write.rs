@@ -2,6 +2,7 @@
 //! temporary tables, and its changes are then applied to the shards.
 
 mod apply_order;
+mod assigned_id;
 mod delete_returning;
 mod foreign_key_actions;
 mod key_tracking;
@@ -12,6 +13,7 @@ mod triggers;
 mod upsert;
 
 pub use apply_order::{CascadeHandling, ChangeOrder};
+pub use assigned_id::AssignedId;
 pub use delete_returning::without_condition;
 pub use key_tracking::{KeyTracking, TrackedChange};
 pub(in crate::plan) use reference_search::searched_write_refusal;
@@ -465,8 +467,8 @@ impl Planner<'_> {
 
     /// Plans the gather of the tables that `source` references, and combines it with `staged`.
     fn staged(
-        self,
-        source: Planner<'_>,
+        mut self,
+        mut source: Planner<'_>,
         keyed: Vec<KeyedTable>,
         analysis: Option<&Analysis<'_>>,
         why: String,
@@ -484,6 +486,8 @@ impl Planner<'_> {
             return Err(partition_refusal(why));
         }
         self.check_triggers(source, &staged)?;
+        self.flags.locks_sources = true;
+        source.flags.locks_sources = true;
         // The analysis refers to the tokens of the whole statement.
         let names = source.names;
         Planner { names, ..self }.check_view_values(analysis, ResultUse::Stored, &why)?;
@@ -513,6 +517,7 @@ impl Planner<'_> {
             pin: None,
             lookup: None,
             lock_order: None,
+            assigned_ids: Vec::new(),
             cross_shard: Some(Box::new(cross_shard)),
         })
     }

@@ -5,15 +5,14 @@
 
 use crate::plan::global_keys::value::KeyPart;
 use catalog::TextRule;
+use catalog::column_type::TypeParts;
 use catalog::global_index::ValueClass;
 use catalog::text::Repertoire;
 use sql::ident::quote_name;
 
-/// How often a bound repeats the lowest or highest character of the collation.
-const BOUND_CHARS: usize = 64;
-
 impl KeyPart {
-    /// An indexable condition that holds at least for the rows with this prefix; `None` for a whole column.
+    /// An indexable condition that holds at least for the rows with this prefix; `None` for a whole column,
+    /// and if there is none.
     pub(super) fn prefix_range(&self, value: &[u8]) -> Option<String> {
         let length = self.prefix? as usize;
         let name = quote_name(&self.column.name);
@@ -35,7 +34,9 @@ impl KeyPart {
             format!("{name} = {}", self.literal(value)),
             format!("{name} LIKE {} ESCAPE '!'", self.literal(&pattern)),
         ];
-        any.extend(self.other_spellings(&text, length));
+        if self.column.has_expansions() {
+            any.push(self.other_spellings(&text, length)?);
+        }
         Some(format!("({})", any.join(" OR ")))
     }
 
@@ -45,15 +46,24 @@ impl KeyPart {
         let collation = &self.column.collation;
         let highest = match Repertoire::of(collation) {
             _ if collation.ends_with("_ai_ci") => "\u{fffd}",
-            _ if !collation.contains("_unicode_") => return None,
             Repertoire::Unicode => "\u{10ffff}",
             Repertoire::BasicPlane | Repertoire::Other => "\u{ffff}",
         };
         let pads = TextRule::of_collation(collation)?.pad_space;
         let text = text.trim_end_matches(|c: char| pads && c == ' ');
         let padding = "\0".repeat(length.saturating_sub(text.chars().count()));
+        // A value may consist of the lowest or highest character up to the end of its column.
+        let count = match self.column.base_type() {
+            "tinytext" => u32::from(u8::MAX),
+            "text" => u32::from(u16::MAX),
+            _ => TypeParts::of(&self.column).first?,
+        };
+        let start = self.literal(format!("{text}{padding}").as_bytes());
         let bound = |rest: &str| {
-            self.literal(format!("{text}{padding}{}", rest.repeat(BOUND_CHARS)).as_bytes())
+            format!(
+                "CONCAT({start}, REPEAT({}, {count}))",
+                self.literal(rest.as_bytes())
+            )
         };
         let low = bound(if pads { "\t" } else { "" });
         let name = quote_name(&self.column.name);

@@ -225,7 +225,7 @@ fn assigned_keys(
 }
 
 /// The values of `column = value` or `column IN (values)`.
-fn values_of(
+pub(in crate::plan) fn values_of(
     analysis: &Analysis<'_>,
     condition: &AnalyzedExpr<'_>,
     column: &str,

@@ -82,7 +82,8 @@ impl Planner<'_> {
                     }
                     _ => {
                         let plan = self.or_staged(analysis.as_ref(), planned)?;
-                        self.with_key_tracking(plan, analysis.as_ref())?
+                        let plan = self.with_key_tracking(plan, analysis.as_ref())?;
+                        self.with_assigned_ids(plan, analysis.as_ref())
                     }
                 };
                 let plan = self.with_lookup(plan, analysis.as_ref());
@@ -214,6 +215,7 @@ impl Planner<'_> {
             pin: None,
             lookup: None,
             lock_order: None,
+            assigned_ids: Vec::new(),
             cross_shard: None,
         }
     }

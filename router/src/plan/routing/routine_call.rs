@@ -193,6 +193,7 @@ impl Planner<'_> {
             tables: names,
             lookup: None,
             lock_order: None,
+            assigned_ids: Vec::new(),
             cross_shard: None,
             ..f
         }))

@@ -9,7 +9,8 @@ pub(crate) mod locking;
 pub mod reopen;
 pub mod tie_breakers;
 pub mod transfer_encoding;
-mod view_locks;
+mod view_expansion;
+pub mod view_locks;
 mod view_precision;
 mod view_predicates;
 
@@ -43,6 +44,7 @@ use sql::{Lexed, Op};
 use std::sync::Arc;
 use tie_breakers::TieBreakers;
 use transfer_encoding::TransferEncoding;
+use view_locks::ViewLocking;
 
 /// A LIMIT clause that overrides `sql_select_limit`.
 pub(crate) const NO_LIMIT: &str = "LIMIT 18446744073709551615";
@@ -86,8 +88,8 @@ pub struct GatherTable {
     pub(crate) is_exclusive: bool,
     /// The table is a view, so its definition does not list the columns.
     pub is_view: bool,
-    /// The table is a view whose rows are locked on the shards, which requires the MERGE algorithm.
-    pub must_be_merged: bool,
+    /// How a write locks the rows behind this view, if the shards evaluate it.
+    pub view_locking: Option<ViewLocking>,
     /// Column defaults are observable: through `DEFAULT(column)`, or in a table created from this one.
     pub shows_defaults: bool,
     /// Shards compute columns at read time, so their values may depend on session settings.
@@ -425,7 +427,7 @@ impl Planner<'_> {
             name: table.name.clone(),
             columns,
             is_view: table.is_view(),
-            must_be_merged: table.is_view() && self.locks_through_views(),
+            view_locking: self.view_locking(table),
             shows_defaults: self.has_call(b"DEFAULT"),
             needs_no_index: false,
             encoding: TransferEncoding::in_session_zone(table),
@@ -482,7 +484,7 @@ impl Planner<'_> {
                 && self.is_computed(&table)
             {
                 copied.rows = RowLocation::Computed(query.clone(), *shard);
-                copied.must_be_merged = false;
+                copied.view_locking = None;
                 copied.columns = None;
             }
             add_table(tables, copied);

@@ -92,13 +92,24 @@ fn prefix_obstacle(definition: &TableDefinition, key: &UniqueKey) -> Option<Stri
         ));
     };
     let prefixes = key.parts().filter(|part| part.prefix.is_some());
-    let mut prefixed = prefixes.filter_map(|part| definition.column(part.name));
+    let prefixed = Vec::from_iter(prefixes.filter_map(|part| definition.column(part.name)));
     // Under uca1400, a prefix can end inside a contraction, as in Thai, and no range then finds its rows.
     let is_unsupported = |c: &&Column| {
         c.collation.contains("uca1400")
             || (!c.collation.is_empty() && TextRule::of_collation(&c.collation).is_none())
     };
-    if let Some(column) = prefixed.find(is_unsupported) {
+    // The bounds of a search would have to be as long as the column.
+    let is_too_long =
+        |c: &&Column| c.has_expansions() && matches!(c.base_type(), "mediumtext" | "longtext");
+    if let Some(Column {
+        name, collation, ..
+    }) = prefixed.iter().copied().find(is_too_long)
+    {
+        return Some(format!(
+            "a prefix in {collation} needs {name} to be VARCHAR or TEXT"
+        ));
+    }
+    if let Some(column) = prefixed.into_iter().find(is_unsupported) {
         return Some(format!(
             "the prefix of {} has the collation {}",
             column.name, column.collation

@@ -106,7 +106,7 @@ async fn values_are_converted_by_alter_table(c: &mut Conn, single: &mut Conn) {
 /// `c` is a proxy for which every table is large, and `single` a server. Both have an empty database.
 pub async fn agree_with_a_single_server(c: &mut Conn, single: &mut Conn) {
     values_are_converted_by_alter_table(c, single).await;
-    let zone = "SET time_zone = '+05:30'";
+    let zone = "SET time_zone = '+05:30', timestamp = 1700000000.875";
     run(c, &[zone, &format!("{CREATE} SHARD BY HASH (k)"), &fill()]).await;
     run(single, &[zone, CREATE, &fill()]).await;
 
@@ -159,7 +159,8 @@ pub async fn agree_with_a_single_server(c: &mut Conn, single: &mut Conn) {
     }
 
     for change in [
-        "MODIFY n BIGINT NOT NULL, ADD z DECIMAL(4,1) NOT NULL AFTER n, ADD w TEXT",
+        "MODIFY n BIGINT NOT NULL, ADD z DECIMAL(4,1) NOT NULL AFTER n, ADD w TEXT, \
+         ADD made DATETIME DEFAULT NOW(), ADD seen TIMESTAMP(2) NULL DEFAULT NOW(2)",
         "MODIFY f DOUBLE, MODIFY m DECIMAL(6,1), CHANGE s s2 INT, MODIFY e VARCHAR(3), DROP w, \
          MODIFY at TIMESTAMP NULL",
         fold,

@@ -216,6 +216,8 @@ impl<'r> Fetcher<'r> {
         } else {
             sources.use_session_settings(table.has_computed_columns)
         }
+        let expanded = super::view_locks::expanded_read(sources, read, lock).await?;
+        let read = expanded.as_ref().unwrap_or(read);
         let Run { catalog, bound, .. } = self.run;
         let time = self.time.filter(|_| needs_session);
         let locks = purpose == Purpose::Copy && !lock.is_empty();

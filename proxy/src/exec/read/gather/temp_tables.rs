@@ -210,12 +210,6 @@ async fn read_only_definition(
             refresh it)";
         return Err(temp_table_error(name, why.to_string()));
     }
-    let merges = async |conn: &mut ServerConn| conn.merges_view(name, flavor.mariadb).await;
-    if table.must_be_merged && !conn.ignoring_state_changes(merges).await? {
-        let why = "the rows of the base tables cannot be locked through this view (ALGORITHM = TEMPTABLE, \
-            or an outer join on MySQL); use the base tables in the statement";
-        return Err(temp_table_error(name, why.to_string()));
-    }
     let may_be_json = |row: &&Vec<String>| {
         let is_text =
             matches!(&row[..], [c, _, collation, ..] if keeps(c) && collation.starts_with("utf8"));

@@ -1,8 +1,9 @@
-//! Cross-shard views read by an UPDATE or DELETE. A single server locks the underlying rows and reads
-//! their latest versions. A locking clause does that only for a view that is merged into the SELECT; for any
-//! other view a shard would return the transaction's snapshot. Those views are therefore materialized on the
-//! gather shard.
+//! Views that a staged write reads. A single server locks the underlying rows and reads their latest
+//! versions. A locking clause does that only for a view that is merged into the SELECT; for any other view a
+//! shard would return the transaction's snapshot. Those views are therefore expanded, or else materialized on
+//! the gather shard.
 
+use super::view_expansion::ViewExpansion;
 use crate::Refusal;
 use crate::analyze::dml::is_multi_table_delete;
 use crate::analyze::instance::TableInstance;
@@ -13,25 +14,43 @@ use catalog::Table;
 use errors::ReadError;
 use std::sync::Arc;
 
+/// How a fetch locks the rows behind a view.
+#[derive(Debug, Clone)]
+pub enum ViewLocking {
+    /// By its locking clause if the server merges the view, and otherwise by the expansion.
+    Merged(Option<ViewExpansion>),
+    /// By the expansion.
+    Expanded(ViewExpansion),
+}
+
 impl Planner<'_> {
     fn has_verb(self, verb: &[u8]) -> bool {
         let own = self.tokens.get(sql::parse::verb_at(self.text, self.tokens));
         own.is_some_and(|t| is_word(self.text, *t, verb))
     }
 
-    pub(super) fn locks_through_views(self) -> bool {
-        let mut tables = self.names.tables.iter();
-        (self.has_verb(b"UPDATE") || self.has_verb(b"DELETE"))
-            && tables.any(|t| views::is_cross_shard_view(self.ctx.catalog, t))
+    pub(super) fn updates_or_deletes(self) -> bool {
+        self.has_verb(b"UPDATE") || self.has_verb(b"DELETE")
+    }
+
+    /// How the shards lock the rows of a view; `None` if they need not, or cannot.
+    pub(super) fn view_locking(self, table: &Table) -> Option<ViewLocking> {
+        if !self.flags.locks_sources || !table.is_view() {
+            return None;
+        }
+        let expansion = ViewExpansion::of(self.ctx, table);
+        if table.definition.view.is_none() || views::is_mergeable(self.ctx, table) {
+            Some(ViewLocking::Merged(expansion))
+        } else {
+            expansion.map(ViewLocking::Expanded)
+        }
     }
 
     /// True for a view that is materialized from its gathered base tables instead of being fetched from the
     /// shards.
     pub(super) fn is_computed(self, table: &Table) -> bool {
         views::needs_gather(self.ctx.catalog, table)
-            || table.definition.view.is_some()
-                && self.locks_through_views()
-                && !views::is_mergeable(self.ctx, table)
+            || self.flags.locks_sources && table.is_view() && self.view_locking(table).is_none()
     }
 
     /// Refuses a write whose views would behave differently on temporary tables.
@@ -45,7 +64,7 @@ impl Planner<'_> {
         if !tables.any(|t| views::is_cross_shard_view(self.ctx.catalog, t)) {
             return Ok(());
         }
-        let block = match analysis.filter(|_| self.locks_through_views()) {
+        let block = match analysis.filter(|_| self.updates_or_deletes()) {
             None => "it reads a view and uses syntax that the proxy cannot analyze",
             Some(a) if self.may_raise_1443(a, targets) => {
                 "a subquery reads the target table through a view, which servers reject with error 1443"

@@ -23,7 +23,7 @@ impl Planner<'_> {
         let [instance] = analysis.instances_of(view.id)[..] else {
             return None;
         };
-        if !analysis.is_exactly_analyzed() || self.flags.locking || self.locks_through_views() {
+        if !analysis.is_exactly_analyzed() || self.flags.locking || self.updates_or_deletes() {
             return None;
         }
         let predicates = analysis.pushdown_predicates(instance);
