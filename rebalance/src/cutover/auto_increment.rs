@@ -59,8 +59,11 @@ pub(crate) async fn raise(
         // Some servers report no counter for an empty table.
         if known.get(&table.shadow).copied().unwrap_or(0) < next {
             let copy = table.shadow.quoted();
-            conn.run(&format!("ALTER TABLE {copy} AUTO_INCREMENT = {next}"))
-                .await?;
+            let defaults = schema::float_defaults::preserving_clauses(conn, &copy).await?;
+            conn.run(&format!(
+                "ALTER TABLE {copy} AUTO_INCREMENT = {next}{defaults}"
+            ))
+            .await?;
         }
     }
     Ok(())

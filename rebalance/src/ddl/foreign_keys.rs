@@ -11,6 +11,7 @@ use crate::server::connections::Servers;
 use catalog::definition::ForeignKey;
 use catalog::{SameName, TableName};
 use errors::number::ER_CANT_DROP_FIELD_OR_KEY;
+use schema::float_defaults::preserving_clauses;
 use schema::foreign_key_text::constraint;
 use schema::read::{ForeignKeyReference, own_foreign_keys, references, table_comment};
 use shard::{ServerConn, ShardError};
@@ -43,8 +44,9 @@ pub(crate) async fn sync(
     if !changes.is_empty() {
         // The binlog reader recognizes the job's own statements by this database name.
         let table = name.quoted();
+        let defaults = preserving_clauses(conn, &table).await?;
         let changes = changes.join(", ");
-        let sql = format!("ALTER TABLE {table} {changes} /* {MOVE_DATABASE} */");
+        let sql = format!("ALTER TABLE {table} {changes}{defaults} /* {MOVE_DATABASE} */");
         match conn.run(&sql).await {
             Err(ShardError::Server { err, .. }) if err.code == ER_CANT_DROP_FIELD_OR_KEY => {
                 reload_keys(conn, name).await?;
@@ -61,8 +63,10 @@ pub(crate) async fn sync(
 async fn reload_keys(conn: &mut ServerConn, name: &TableName) -> Result<(), ReshardError> {
     let comment = quote_string(&table_comment(conn, name).await?);
     let table = name.quoted();
-    let sql =
-        format!("ALTER TABLE {table} ALGORITHM = INPLACE, COMMENT {comment} /* {MOVE_DATABASE} */");
+    let defaults = preserving_clauses(conn, &table).await?;
+    let sql = format!(
+        "ALTER TABLE {table} ALGORITHM = INPLACE, COMMENT {comment}{defaults} /* {MOVE_DATABASE} */"
+    );
     conn.run(&sql).await?;
     Ok(())
 }

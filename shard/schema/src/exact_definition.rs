@@ -5,7 +5,7 @@
 //! the real values and writes them as hexadecimal literals.
 
 use crate::show_create::{is_permanent_table, is_temporary_table};
-use crate::{read, with_backticks};
+use crate::{float_defaults, read, with_backticks};
 use catalog::TableName;
 use shard::{ServerConn, ShardError};
 use sql::ident::{quote_name, quote_qualified};
@@ -20,6 +20,10 @@ const PROBE_TABLE: &str = "__shardwright_shown";
 /// Returns false if the SHOW CREATE TABLE output is certainly exact. This is the usual case, and needs no
 /// further queries.
 pub fn may_be_inexact(create: &str) -> bool {
+    may_lack_characters(create) || float_defaults::may_be_rounded(create)
+}
+
+fn may_lack_characters(create: &str) -> bool {
     let placeholders = ['?', char::REPLACEMENT_CHARACTER];
     if !create.contains(placeholders) {
         return false;
@@ -44,10 +48,19 @@ pub async fn configure_connection(conn: &mut ServerConn, wait_s: u32) -> Result<
 /// Returns the exact CREATE statement of a table, or of the temporary table that hides it, with names in
 /// backticks. The connection may need the privilege to create a temporary table.
 pub async fn definition(conn: &mut ServerConn, name: &TableName) -> Result<String, ShardError> {
+    let create = rounded_definition(conn, name).await?;
+    float_defaults::with_exact_defaults(conn, &name.quoted(), &create).await
+}
+
+/// Like [`definition`], but with FLOAT defaults rounded, as CREATE TABLE ... LIKE rounds them.
+pub async fn rounded_definition(
+    conn: &mut ServerConn,
+    name: &TableName,
+) -> Result<String, ShardError> {
     let table = name.quoted();
     let shown = with_backticks(conn.table_definition(&table).await?);
     let is_table = is_permanent_table(&shown) || is_temporary_table(&shown);
-    if !is_table || !may_be_inexact(&shown) {
+    if !is_table || !may_lack_characters(&shown) {
         return Ok(shown);
     }
     let before = read::rows(conn, "SELECT @@character_set_results").await?;

@@ -11,6 +11,7 @@ pub mod definition_change;
 pub mod dependents;
 pub mod difference;
 pub mod exact_definition;
+pub mod float_defaults;
 pub mod foreign_key;
 pub mod foreign_key_ddl;
 pub mod foreign_key_text;

@@ -61,7 +61,7 @@ impl DdlExecutor<'_> {
 
     pub(crate) async fn definition_on(&self, shard: ShardId, name: &TableName) -> Option<String> {
         let read = self.read_metadata(shard, async |conn| {
-            schema::exact_definition::definition(conn, name).await
+            schema::exact_definition::rounded_definition(conn, name).await
         });
         let read = tokio::time::timeout(DDL_TIMEOUT, read).await.ok()?;
         read.ok()

@@ -30,7 +30,7 @@ impl DdlExecutor<'_> {
             return Ok(None);
         };
         let mut conn = self.connect_privileged(*from).await?;
-        let create = schema::exact_definition::definition(&mut conn, &like).await?;
+        let create = schema::exact_definition::rounded_definition(&mut conn, &like).await?;
         let definition = show_create::like(&create, &like.table, self.worker.flavor.get().mariadb);
         let new = NewTable {
             if_not_exists: table.if_not_exists,

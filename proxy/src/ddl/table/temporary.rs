@@ -135,7 +135,7 @@ async fn create_from_temporary(
             .acquire(shard, UserVariables::Unused)
             .await?
             .conn()?;
-        definition = schema::exact_definition::definition(conn, &like).await?;
+        definition = schema::exact_definition::rounded_definition(conn, &like).await?;
     }
     let new = NewTable {
         or_replace: table.or_replace,

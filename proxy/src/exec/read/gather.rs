@@ -30,6 +30,7 @@ pub(crate) mod table_sink;
 pub(crate) mod temp_tables;
 mod view_collation;
 mod view_locks;
+mod view_query;
 
 use self::connection::GatherConn;
 use self::final_query::run_statement;

@@ -23,6 +23,8 @@ pub(super) enum InexactDdl<'t> {
     Table(&'t str),
     /// The definition of a view's temporary table.
     View(&'t str),
+    /// A view's query from the catalog. The exact form is its CREATE VIEW statement.
+    ViewQuery(&'t str),
 }
 
 /// Returns the CREATE statement with the original characters. Its AUTO_INCREMENT value may be stale.
@@ -34,7 +36,7 @@ pub(super) async fn exact_ddl(
 ) -> Result<String, ShardError> {
     let text = match create {
         InexactDdl::Table(create) => without_auto_increment_counter(create),
-        InexactDdl::View(create) => create.to_string(),
+        InexactDdl::View(create) | InexactDdl::ViewQuery(create) => create.to_string(),
     };
     let shown = DefinitionKey {
         shard,
@@ -67,6 +69,7 @@ pub(super) async fn exact_ddl(
     }
     let mut conn = connect(worker, shard).await?;
     let exact = match create {
+        InexactDdl::ViewQuery(_) => conn.table_definition(&name.quoted()).await?,
         InexactDdl::Table(_) => exact_definition::definition(&mut conn, name).await?,
         InexactDdl::View(create) => {
             exact_definition::with_exact_literals(&mut conn, name, create).await?

@@ -120,6 +120,7 @@ impl<'r> Fetcher<'r> {
             gather.searches = route.searches.clone();
             gather.tie_breakers = route.tie_breakers.clone();
             super::view_collation::check(sources, catalog, route).await?;
+            Box::pin(super::view_query::check_computed(sources, catalog, route)).await?;
             self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
         }
         loop {

@@ -248,6 +248,10 @@ impl<'s> Sources<'s> {
         self.override_settings = Some(self.interned(settings));
     }
 
+    pub(super) fn may_have_temporary_tables(&self) -> bool {
+        self.branches.iter().any(|b| b.pins.may_have_tables())
+    }
+
     /// Returns the complete SHOW CREATE TABLE output, regardless of the session's `sql_mode`.
     pub(super) async fn definition(
         &mut self,
@@ -258,7 +262,7 @@ impl<'s> Sources<'s> {
         let catalog = self.worker.catalog();
         // A job changes definitions within one epoch, and a temporary table hides the real one.
         let is_stable = !catalog.jobs.values().any(|job| job.works_on(name))
-            && !self.branches.iter().any(|b| b.pins.may_have_tables());
+            && !self.may_have_temporary_tables();
         if !is_stable {
             return self.show_definition(shard, name).await;
         }

@@ -159,7 +159,9 @@ async fn exact_ddl(
 }
 
 fn inexact_ddl_error(name: &TableName, error: &ShardError) -> ExecError {
-    let why = format!("its definition contains a ? that may replace another character ({error})");
+    let why = format!(
+        "its definition has a FLOAT default, or a ? that may replace another character ({error})"
+    );
     temp_table_error(name, why)
 }
 

@@ -30,6 +30,12 @@ pub(super) async fn expanded_read<'r>(
             return Ok(None);
         }
     }
+    Box::pin(super::view_query::check_expanded(
+        sources,
+        &read.shards,
+        &view.name,
+    ))
+    .await?;
     let why = "the rows of the base tables cannot be locked through this view; use the base tables in the \
         statement";
     let expanded = read.with_expanded_view(lock);
