@@ -68,9 +68,13 @@ change_stream() {
     tests/change_stream.py "$target/debug" "$@" --only cases
 }
 
+# payments FLAVOR
+payments() { BIN=$target/debug SHARDS=2 benches/production_shape.sh "$1" tests/payments.py 24400 24401; }
+
 parts="\
 sql            SQL, protocol and administration, with all seeds and repetitions
 transactions   workloads under lost messages, kills and freezes, 4 rounds
+payments       payments under a row lock beside kills and failovers, on MariaDB and MySQL 8.4 (needs micromamba)
 commit-steps   100 faults at each step of COMMIT, as a table
 tpcc           50 kills under TPC-C in each mode, network partitions, time to resolve
 reshard        resharding under unpaced load and 20 rounds of faults
@@ -101,6 +105,7 @@ soak_part() {
     transactions)
       run "$1" "$it" atomic:: ordinary_schemas:: \
         --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
+    payments) payments mariadb && payments mysql ;;
     commit-steps) run "$1" "$it" atomic::steps --show-output ;;
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.

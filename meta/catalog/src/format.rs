@@ -80,7 +80,7 @@ impl Command {
             Command::StartReshard(job)
                 if job.conversion().is_some_and(|(_, c)| c.time.is_some()) =>
             {
-                8
+                9
             }
             Command::StartReshard(job) if job.objects.is_some() => 7,
             Command::JobSteps(steps) => steps

@@ -32,9 +32,10 @@ use stats::activity::SessionWait;
 use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 use std::time::Instant;
+use tokio::task::JoinSet;
 use txn::TransactionMode;
 use txn::commit::BranchWork;
-use txn::read_validation::ReadTracker;
+use txn::read_validation::{ReadCheckError, ReadTracker};
 use wire::caps::SERVER_STATUS_IN_TRANS;
 
 /// The shard connections of a session, and its transaction.
@@ -54,7 +55,8 @@ pub(crate) struct Branches {
     pub transaction_size: TransactionSize,
     /// Where the session has locked and read rows.
     pub reads: ReadTracker,
-    validations: read_checks::Validations,
+    /// The validations that run beside the client's statements: one, and a second at COMMIT.
+    validations: JoinSet<Result<(), ReadCheckError>>,
     /// The client's transaction, while one of its reads runs in another.
     suspended: Option<Box<Branches>>,
     pub write_steps: StepCounter,

@@ -166,7 +166,10 @@ impl Classifier<'_> {
     fn starts_snapshot(&self) -> bool {
         let planned = self.planned;
         // The tables of a routed call are those of its routine, which may begin with a lock.
-        let is_call = matches!(&planned.plan, Plan::Query(query) if matches!(query.target, Target::Routine(_)));
+        let is_call = match &planned.plan {
+            Plan::Query(query) => matches!(query.target, Target::Routine(_)),
+            _ => false,
+        };
         planned.statement == Statement::Query
             && !is_call
             && self

@@ -70,13 +70,6 @@ async fn commit_is_atomic_or_names_the_shards_that_committed() {
     assert!(c.query_drop("COMMIT").await.is_err());
     assert_eq!(values().await, [0, 0]);
 
-    // The lost shard has no changes.
-    let mut c = begin("UPDATE t SET v = 2 WHERE id = 1").await;
-    lose_commit();
-    run(&mut c, &["COMMIT"]).await;
-    assert_eq!(faults.disarm(), 0);
-    assert_eq!(values().await, [2, 0]);
-
     let mut c = begin("UPDATE t SET v = 3").await;
     lose_commit();
     let outcome = "committed on s1; not committed on none; unknown on s2";

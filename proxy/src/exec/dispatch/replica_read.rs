@@ -61,9 +61,10 @@ fn session_allows(session: &Session) -> bool {
         }
     };
     is_read_only
-        && !(branches.has_written || client.statement.needs_primary)
+        && !(branches.has_written
+            || branches.reads.has_late_commit()
+            || client.statement.needs_primary)
         && !(wants_atomic_reads(session) || client.counters.tracks_connections)
-        && !branches.reads.has_late_commit()
 }
 
 /// Returns the instances that may serve a statement, whatever the state of the replicas.

@@ -30,7 +30,7 @@ pub(crate) enum StatementSnapshot {
 }
 
 impl StatementSnapshot {
-    /// Gives a cross-shard read a consistent snapshot if the session asks for one. [`Self::close`] must follow.
+    /// Gives a cross-shard read the snapshot that the session asks for. [`Self::close`] must follow.
     pub(crate) async fn open(
         session: &mut Session,
         query: &QueryPlan,

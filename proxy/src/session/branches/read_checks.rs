@@ -16,9 +16,6 @@ use txn::read_validation::{ReadCheck, ReadCheckError, StatementReads};
 /// nor fails for every undo during its life.
 const VALIDATION_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The validations that run beside the client's statements: one, and a second at COMMIT.
-pub(super) type Validations = JoinSet<Result<(), ReadCheckError>>;
-
 impl Branches {
     /// Waits until the commits that a statement must see are visible on `shards`.
     pub(crate) async fn await_commits(
@@ -152,7 +149,7 @@ impl Branches {
     pub(crate) fn forget_reads(&mut self) {
         self.reads.end_transaction();
         if !self.validations.is_empty() {
-            self.validations = Validations::new();
+            self.validations = JoinSet::new();
         }
     }
 }

@@ -106,22 +106,23 @@ async fn a_transaction_rolls_back_if_what_it_has_read_is_undone() {
 #[tokio::test]
 async fn autocommit_statements_fail_beside_a_blocked_undo_of_their_table() {
     let [mut a, mut b] = sessions().await;
-    let trigger = "CREATE TRIGGER copies BEFORE INSERT ON request FOR EACH ROW \
-                   INSERT INTO payout SELECT 1, v FROM source";
+    let trigger = "CREATE TRIGGER far.copies BEFORE INSERT ON far.request FOR EACH ROW \
+                   SET NEW.id = (SELECT v FROM far.source)";
     let setup = [
-        "CREATE TABLE source (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s2",
-        "CREATE TABLE request (id INT PRIMARY KEY) SHARD BY SINGLE ON s2",
-        "INSERT INTO source VALUES (1, 0)",
+        "CREATE DATABASE far DEFAULT SHARD s2",
+        "CREATE TABLE far.source (id INT PRIMARY KEY, v INT)",
+        "CREATE TABLE far.request (id INT PRIMARY KEY)",
+        "INSERT INTO far.source VALUES (1, 0)",
     ];
     run(&mut a, &setup).await;
-    begin_transfer(&mut a, "UPDATE source SET v = 100").await;
+    begin_transfer(&mut a, "UPDATE far.source SET v = 100").await;
     let mut shard = direct(&mut b, 1).await;
     let (_, gid) = abort_commit(&mut a, async {
         delete_lock_records(&mut shard).await;
-        run(&mut shard, &["UPDATE source SET v = 7"]).await;
+        run(&mut shard, &["UPDATE far.source SET v = 7"]).await;
     })
     .await;
-    let copy = "INSERT INTO payout SELECT * FROM source";
+    let copy = "INSERT INTO payout SELECT * FROM far.source";
     run(
         &mut b,
         &[trigger, &format!("PREPARE copying FROM '{copy}'")],
@@ -132,19 +133,24 @@ async fn autocommit_statements_fail_beside_a_blocked_undo_of_their_table() {
         &format!("{copy} RETURNING id"),
         &format!("SET STATEMENT max_statement_time = 100 FOR {copy}"),
         "EXECUTE copying",
-        "INSERT INTO request VALUES (1)",
-        "INSERT INTO t VALUES (20, (SELECT v FROM source))",
-        "UPDATE t JOIN source USING (id) SET t.v = source.v",
-        "UPDATE source SET v = 1 WHERE id = 1 AND v = 0",
-        "INSERT INTO source VALUES (1, 0)",
+        "INSERT INTO far.request VALUES (1)",
+        "INSERT INTO t VALUES (20, (SELECT v FROM far.source))",
+        "UPDATE t JOIN far.source USING (id) SET t.v = source.v",
+        "UPDATE far.source SET v = 1 WHERE id = 1 AND v = 0",
+        "INSERT INTO far.source VALUES (1, 0)",
     ] {
         assert_undone(&mut b, sql, sql).await;
     }
     run(&mut a, &["SET shardwright_consistent_read = ON"]).await;
-    assert_undone(&mut a, "SELECT v FROM source", "an atomic read").await;
+    assert_undone(&mut a, "SELECT v FROM far.source", "an atomic read").await;
     run(&mut b, &["UPDATE t SET v = 1 WHERE v = 0"]).await;
-    // The server commits a compound statement by itself.
-    let (code, text) = error_of(&mut b, &format!("BEGIN NOT ATOMIC {copy}; END")).await;
+    // The server commits the statements of a procedure by itself.
+    run(
+        &mut b,
+        &["CREATE PROCEDURE far.copy () INSERT INTO request VALUES (1)"],
+    )
+    .await;
+    let (code, text) = error_of(&mut b, "CALL far.copy()").await;
     assert!(code == 1180 && text.contains("has committed"), "{text}");
     run(
         &mut b,

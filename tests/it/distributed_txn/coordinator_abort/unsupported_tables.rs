@@ -76,8 +76,8 @@ async fn changes_that_no_undo_reverses_do_not_outlive_an_abort() {
     let schema = [
         "CREATE DATABASE far DEFAULT SHARD s2",
         "USE far",
-        "CREATE TABLE dates (id INT PRIMARY KEY, c CHAR(10), g DATE AS (CAST(c AS DATE)) STORED)",
-        "INSERT IGNORE INTO dates (id, c) VALUES (1, '2021-02-30'), (2, '2021-02-20'), (3, NULL), (4, 'x')",
+        "CREATE TABLE dates (id INT PRIMARY KEY, c INT, g DATE AS (DATE(c)) STORED)",
+        "INSERT IGNORE INTO dates (id, c) VALUES (1, 20210230), (2, 20210220), (3, NULL)",
         "CREATE PROCEDURE writes () BEGIN INSERT unlisted VALUES (1); END",
     ];
     run(&mut owner, &schema).await;

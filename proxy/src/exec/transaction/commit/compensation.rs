@@ -85,9 +85,16 @@ pub(super) fn release_undo_log(
 
 /// Closes the connections whose provisional commit may have changed temporary tables, and thereby the
 /// session. No undo reaches those tables, so a retry would apply the changes twice.
-pub(super) fn discard_temporary_tables(provisional: &[ShardId], branches: &mut [Branch]) {
+pub(super) fn discard_temporary_tables(
+    worker: &Worker,
+    provisional: &[ShardId],
+    branches: &mut [Branch],
+) {
     for branch in branches {
-        if provisional.contains(&branch.shard) && branch.pins.may_have_tables() {
+        // Only with replicas does this pin tell the tables of stored code from its variables.
+        let has_tables =
+            branch.pins.temporary_tables || branch.pins.stored_code && worker.may_fail_over();
+        if provisional.contains(&branch.shard) && has_tables {
             branch.lease.discard();
         }
     }

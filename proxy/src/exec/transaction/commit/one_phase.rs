@@ -21,11 +21,9 @@ use txn::one_phase::{BranchResult, Outcome as Verdict, evaluate};
 pub(super) const SESSION_ENDED: &str = "the session was terminated before the shard responded";
 
 /// Commits the branches without preparing them. Those that only hold locks end last, so that the next holder
-/// sees the changes, and their loss does not make the commit partial.
+/// sees the changes.
 pub(super) async fn run(session: &mut Session, branches: &mut [Branch]) -> Result<(), ExecError> {
-    let only_locks = |branch: &Branch| {
-        branch.work() == BranchWork::Locked || branch.pins.locked_tables && !branch.wrote
-    };
+    let only_locks = |branch: &Branch| branch.work() == BranchWork::Locked;
     let mut boundary = branches.len();
     if branches.iter().any(|b| b.wrote) {
         branches.sort_by_key(only_locks);

@@ -117,7 +117,7 @@ pub(super) async fn run(
     if matches!(verdict, CommitVerdict::Committed { .. }) {
         compensation::release_undo_log(&session.worker, gid, commit.provisional(), branches);
     } else {
-        compensation::discard_temporary_tables(commit.provisional(), branches);
+        compensation::discard_temporary_tables(&session.worker, commit.provisional(), branches);
     }
     let result = conclude(&session.worker, gid, verdict);
     match ended {
