@@ -72,7 +72,24 @@ fn read_tables(
         names.extend(keys.map(|key| key.table.clone()));
     }
     // A commit does not report the tables that its changes have cascaded to.
-    table_bits(catalog, &names, has_cascades)
+    add_cascade_sources(catalog, &mut names);
+    table_bits(catalog, &names, |_| false)
+}
+
+/// Adds the tables whose changes cascade to `names`, at any depth.
+fn add_cascade_sources(catalog: &Catalog, names: &mut Vec<TableName>) {
+    let mut position = 0;
+    while let Some(table) = names
+        .get(position)
+        .and_then(|name| catalog.tables.get(name))
+    {
+        for key in &table.definition.foreign_keys {
+            if key.changes_rows() && !names.contains(&key.table) {
+                names.push(key.table.clone());
+            }
+        }
+        position += 1;
+    }
 }
 
 /// A participant for which the running statement's write set includes what stored code modifies.

@@ -16,7 +16,7 @@ area! {
     /// ... FOR UPDATE, and write the rows in the same transaction.
     StagedTrigger { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This cross-shard write is not supported because {table} has triggers and {why}; modify the rows by \
-         their keys";
+         their keys, and change a sharding key with DELETE and INSERT";
 
     /// The statement runs as a staged write on temporary tables, which have no foreign keys. Its changes must
     /// then be applied to the shards in full.

@@ -376,6 +376,10 @@ impl Branches {
         if let Some(reads) = client.statement.reads {
             self.await_commits(worker, client, &[shard], reads).await?;
             self.reads.visit(shard, reads, Instant::now());
+        } else if (self.in_transaction() || !client.settings.autocommit)
+            && client.statement.write_set.borrow().locks_reads
+        {
+            self.reads.note_possible_snapshot(shard, Instant::now());
         }
         let xid = self.enlist(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);

@@ -32,7 +32,7 @@ pub enum RowLocking {
 pub struct RowUse {
     /// How the rows are locked.
     pub locking: RowLocking,
-    /// The statement's own text has a plain read, which starts the snapshot of a transaction.
+    /// The statement is known to have a plain read, which starts the snapshot of a transaction.
     pub starts_snapshot: bool,
     /// A routine or trigger may read tables that the statement does not name.
     pub reads_other_tables: bool,
@@ -165,6 +165,11 @@ impl Classifier<'_> {
 
     fn starts_snapshot(&self) -> bool {
         let planned = self.planned;
+        let only_calls = matches!(planned.statement, Statement::Call | Statement::Query)
+            && !planned.flags.locking;
+        if only_calls && planned.routines.has_only_plain_reads {
+            return true;
+        }
         // The tables of a routed call are those of its routine, which may begin with a lock.
         let is_call = match &planned.plan {
             Plan::Query(query) => matches!(query.target, Target::Routine(_)),

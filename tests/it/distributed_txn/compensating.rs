@@ -337,7 +337,9 @@ async fn wait_for_listing(c: &mut Conn, gid: &str, how: Option<&str>) {
 
 #[tokio::test]
 async fn orphaned_branch_is_undone_and_conflicts_need_manual_resolution() {
-    let (mut c, [_, mut second], [a, b]) = session("parked").await;
+    // Use a private cluster: a blocked undo of unknown tables fails the validation of every read.
+    let cluster = Cluster::start("parked", 2, &[]);
+    let (mut c, [_, mut second], [a, b]) = session_at(&cluster, "parked").await;
     let insert = format!("INSERT INTO t VALUES ({a}, 1), ({b}, 1)");
     run(&mut c, &[&insert]).await;
     let value = format!("SELECT v FROM t WHERE id = {b}");
@@ -376,6 +378,7 @@ async fn orphaned_branch_is_undone_and_conflicts_need_manual_resolution() {
         wait_for_listing(&mut c, &gid, None).await;
         assert_eq!(number(&mut c, &value).await, Some(left), "{decision}");
     }
+    cluster.stop();
 }
 
 /// Each transaction is already using the table when it finds the triggers missing, and the next one is

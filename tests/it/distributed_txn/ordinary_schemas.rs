@@ -88,6 +88,15 @@ impl Comparison {
             if self.begin(&mut c, &kind).await.is_none() {
                 continue;
             }
+            // This validates the reads now. At COMMIT, they would wait for the kinds that are in doubt.
+            run(
+                &mut c,
+                &[
+                    "SET shardwright_consistent_read = ON",
+                    "SELECT COUNT(*) FROM bank.moves",
+                ],
+            )
+            .await;
             let gid: String = c
                 .query_first("SELECT @@shardwright_gid")
                 .await

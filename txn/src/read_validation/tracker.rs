@@ -71,6 +71,7 @@ struct ShardState {
 pub struct ReadTracker {
     shards: Vec<ShardState>,
     has_locks: bool,
+    has_cut: bool,
     /// When the oldest statement with unvalidated reads began.
     unvalidated_since: Option<Instant>,
     visits: Vec<Visit>,
@@ -104,7 +105,7 @@ impl ReadTracker {
 
     /// Returns true if the transaction has a snapshot from a cut.
     pub fn has_cut(&self) -> bool {
-        self.shards.iter().any(|state| state.is_at_cut)
+        self.has_cut
     }
 
     /// Returns true if one of the session's commits may not be visible yet.
@@ -132,11 +133,18 @@ impl ReadTracker {
         self.late.extend(shards);
     }
 
-    /// Records that the transaction's snapshots of `shards` are from a cut.
+    /// Records that the transaction's snapshots of `shards` are from a cut, unless they had begun before.
     pub fn note_cut(&mut self, shards: &[ShardId]) {
+        self.has_cut = true;
         for shard in shards {
-            self.state(*shard).is_at_cut = true;
+            let state = self.state(*shard);
+            state.is_at_cut |= state.first_read.is_none();
         }
+    }
+
+    /// Records a statement that returns no table rows, but may start the snapshot, as EXPLAIN does.
+    pub fn note_possible_snapshot(&mut self, shard: ShardId, now: Instant) {
+        self.state(shard).first_read.get_or_insert(now);
     }
 
     /// Returns what a statement must wait for before it uses `shards`. Pass it to [`Self::passed`] then.
@@ -289,6 +297,7 @@ impl ReadTracker {
     pub fn end_transaction(&mut self) {
         self.shards.clear();
         self.has_locks = false;
+        self.has_cut = false;
         self.unvalidated_since = None;
     }
 }

@@ -101,7 +101,20 @@ fn statement_reads(
 
 /// Returns true if the statement may commit in a way that the proxy cannot postpone.
 fn commits_on_server(session: &Session, run: Run<'_>) -> bool {
+    let is_by_key = run
+        .plan
+        .row_use
+        .is_some_and(|row_use| row_use.locking == RowLocking::ByKey);
+    let mut targets = run
+        .plan
+        .changes
+        .tables
+        .iter()
+        .filter_map(|name| run.catalog.tables.get(name));
     matches!(run.plan.statement, Statement::Ddl(_))
+        || !is_by_key
+            && session.autocommits()
+            && targets.any(|table| table.definition.non_transactional)
         || run.plan.flags.runs_statements
             && (session.autocommits() || !run.plan.routines.preserves_transaction)
 }

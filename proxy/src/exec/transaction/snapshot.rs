@@ -13,7 +13,7 @@ use errors::TransactionError;
 use errors::number::ER_LOCK_DEADLOCK;
 use peers::call::{HeldCommits, TableBits};
 use router::{Access, Operator, Plan, QueryPlan};
-use shard::{Begin, Isolation, NextTransaction, TransactionEnd};
+use shard::{Begin, Isolation, NextTransaction, Settings, TransactionEnd};
 use txn::TransactionMode;
 use txn::cut::{CutError, CutScope, CutWindow};
 
@@ -24,9 +24,34 @@ pub(crate) enum StatementSnapshot {
     /// It runs in a hidden transaction, under autocommit.
     Hidden,
     /// It runs in a transaction of its own, beside the client's, whose level keeps no snapshot.
-    Beside,
+    Beside(MetadataWaitLimit),
     /// It needs the connections of such a transaction, so commits are held while it runs.
     Held(CutWindow),
+}
+
+/// Bounds the wait of a read beside a transaction for a metadata lock. It may queue behind DDL that waits for
+/// that transaction, and no server sees this deadlock.
+pub(crate) struct MetadataWaitLimit {
+    before: Box<Settings>,
+}
+
+impl MetadataWaitLimit {
+    const VARIABLE: &str = "lock_wait_timeout";
+
+    fn set(session: &mut Session) -> Self {
+        let before = Box::new((*session.client.settings.all).clone());
+        let timeout = session.worker.shared.transactions.snapshot_wait();
+        let mut limited = (*before).clone();
+        limited.set(Self::VARIABLE, &timeout.as_secs().max(1).to_string());
+        session.client.settings.put(&session.worker, limited);
+        Self { before }
+    }
+
+    fn lift(&self, session: &mut Session) {
+        let mut settings = (*session.client.settings.all).clone();
+        settings.restore(Self::VARIABLE, &self.before);
+        session.client.settings.put(&session.worker, settings);
+    }
 }
 
 impl StatementSnapshot {
@@ -85,28 +110,33 @@ impl StatementSnapshot {
             next: Some(repeatable_read()),
         };
         session.branches.suspend();
+        let limit = MetadataWaitLimit::set(session);
         let begun = cut::begin_at_cut(session, &beside, &scope).await;
         if let Err(error) = &begun {
+            limit.lift(session);
             resume_after_error(&mut session.branches, error).await;
         }
-        begun.map(|()| Self::Beside)
+        begun.map(|()| Self::Beside(limit))
     }
 
     /// Ends the snapshot. Replaces `done` with an error if commits were not held until now.
     pub(crate) async fn close(self, session: &mut Session, done: &mut ExecResult, run: Run<'_>) {
+        if let Self::Beside(limit) = &self {
+            limit.lift(session);
+        }
         let branches = &mut session.branches;
         let has_succeeded = done.is_ok() && shard_error(done).is_none();
         match (self, &*done) {
             (Self::None, _) => return,
             (Self::Hidden, _) => close_hidden(branches, done.as_ref().ok()).await,
-            (Self::Beside, Err(error)) => resume_after_error(branches, error).await,
+            (Self::Beside(_), Err(error)) => resume_after_error(branches, error).await,
             (
-                Self::Beside,
+                Self::Beside(_),
                 Ok(Outcome {
                     error: Some(err), ..
                 }),
             ) => resume_after_error(branches, &ExecError::Server((**err).clone())).await,
-            (Self::Beside, Ok(outcome)) => {
+            (Self::Beside(_), Ok(outcome)) => {
                 close_hidden(branches, Some(outcome)).await;
                 branches.resume().await;
             }

@@ -33,6 +33,8 @@ pub struct RoutineRouting {
     pub routines: BTreeSet<RoutineId>,
     /// It has PREPARE or EXECUTE.
     pub is_dynamic: bool,
+    /// It has a locking read, or uses named locks.
+    may_lock: bool,
     /// It may commit or roll back.
     pub may_end_transaction: bool,
     /// It may change the state of the session.
@@ -212,6 +214,13 @@ impl RoutineRouting {
         self.key.is_some() || self.is_dynamic
     }
 
+    /// True if the routine reads tables, and does so only with plain reads in the caller's transaction.
+    pub(crate) fn has_only_plain_reads(&self) -> bool {
+        !self.tables.is_empty()
+            && self.written.is_empty()
+            && !(self.may_lock || self.may_end_transaction || self.is_dynamic)
+    }
+
     /// The properties that follow from the words of a definition.
     fn of_program(ctx: PlanContext<'_>, program: Program<'_>) -> Self {
         let Program { text, tokens } = program;
@@ -234,6 +243,7 @@ impl RoutineRouting {
         let routine = program.without_definer();
         Self {
             is_dynamic,
+            may_lock: flags.locking || flags.named_locks,
             may_end_transaction: program.may_end_transaction(),
             may_bypass_undo: routine.may_bypass_undo(),
             default_shard_feature: features.iter().find(|(is_used, _)| *is_used).map(|f| f.1),
@@ -279,6 +289,7 @@ impl RoutineRouting {
         self.written.extend(callee.written);
         self.routines.extend(callee.routines);
         self.is_dynamic |= callee.is_dynamic;
+        self.may_lock |= callee.may_lock;
         self.may_end_transaction |= callee.may_end_transaction;
         self.may_change_session |= callee.may_change_session;
         self.may_bypass_undo |= callee.may_bypass_undo;

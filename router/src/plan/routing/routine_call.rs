@@ -31,6 +31,8 @@ pub struct CalledRoutines {
     pub stored_writes: Option<Arc<StoredWrites>>,
     /// The routines are known not to commit or roll back.
     pub preserves_transaction: bool,
+    /// The routines are known to read tables, and to lock nothing.
+    pub(crate) has_only_plain_reads: bool,
     /// See [`StatementFlags::preserves_session`](crate::StatementFlags::preserves_session).
     pub(crate) preserves_session: bool,
 }
@@ -113,6 +115,7 @@ impl Planner<'_> {
             effects.written = (!only.may_bypass_undo).then(|| only.written.clone());
             effects.preserves_session = !only.may_change_session;
             effects.preserves_transaction = !only.may_end_transaction;
+            effects.has_only_plain_reads = only.has_only_plain_reads();
         }
         (plan, effects)
     }

@@ -1,6 +1,7 @@
 //! No transaction commits on a provisional change that it has read under a lock, or as the source of a write.
 
 use super::{abort_commit, direct, two_sessions};
+use crate::distributed_txn::atomic::wait_for;
 use crate::distributed_txn::undo::fixture::delete_lock_records;
 use crate::harness::cluster::error_of;
 use crate::schema_change::stored_objects::run;
@@ -104,6 +105,69 @@ async fn a_transaction_rolls_back_if_what_it_has_read_is_undone() {
 }
 
 #[tokio::test]
+async fn a_snapshot_that_began_before_the_lock_is_validated_from_its_start() {
+    let [mut a, mut b] = sessions().await;
+    for first in [
+        "SELECT v FROM t WHERE id = 2",
+        "EXPLAIN SELECT v FROM t WHERE id = 2",
+    ] {
+        begin_transfer(&mut a, CREDIT).await;
+        abort_commit(&mut a, run(&mut b, &["BEGIN", first])).await;
+        run(&mut b, &[PAYOUT, "SELECT v FROM t WHERE id = 2"]).await;
+        assert_undone(&mut b, "COMMIT", first).await;
+    }
+}
+
+#[tokio::test]
+async fn a_routine_that_only_reads_starts_the_snapshot_of_every_shard() {
+    let [mut a, mut b] = sessions().await;
+    let procedure = "CREATE PROCEDURE balance (account INT) SELECT v FROM t WHERE id = account";
+    run(
+        &mut b,
+        &[
+            procedure,
+            "SET shardwright_consistent_read = ON",
+            "BEGIN",
+            "CALL balance(1)",
+        ],
+    )
+    .await;
+    begin_transfer(&mut a, CREDIT).await;
+    run(&mut a, &["COMMIT"]).await;
+    assert_eq!(
+        b.query_first("SELECT SUM(v) FROM t").await.unwrap(),
+        Some(0)
+    );
+}
+
+#[tokio::test]
+async fn a_read_beside_a_transaction_does_not_wait_for_it_forever() {
+    let [mut a, mut b] = sessions().await;
+    let level = "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED";
+    run(
+        &mut b,
+        &[
+            level,
+            "SET shardwright_consistent_read = ON",
+            "BEGIN",
+            "SELECT v FROM t WHERE id = 1",
+        ],
+    )
+    .await;
+    let mut shard = direct(&mut a, 0).await;
+    let waiters = "SELECT COUNT(*) FROM information_schema.processlist \
+                   WHERE db = DATABASE() AND state LIKE '%metadata lock'";
+    tokio::join!(
+        run(&mut a, &["LOCK TABLES t WRITE", "UNLOCK TABLES"]),
+        async {
+            wait_for(&mut shard, waiters, 1).await;
+            assert_eq!(error_of(&mut b, "SELECT v FROM t").await.0, 1205);
+            run(&mut b, &["COMMIT"]).await;
+        }
+    );
+}
+
+#[tokio::test]
 async fn autocommit_statements_fail_beside_a_blocked_undo_of_their_table() {
     let [mut a, mut b] = sessions().await;
     let trigger = "CREATE TRIGGER far.copies BEFORE INSERT ON far.request FOR EACH ROW \
@@ -152,6 +216,9 @@ async fn autocommit_statements_fail_beside_a_blocked_undo_of_their_table() {
     .await;
     let (code, text) = error_of(&mut b, "CALL far.copy()").await;
     assert!(code == 1180 && text.contains("has committed"), "{text}");
+    run(&mut b, &["CREATE TABLE far.log (v INT) ENGINE = MyISAM"]).await;
+    let (code, text) = error_of(&mut b, "INSERT INTO far.log SELECT v FROM far.source").await;
+    assert_eq!(code, 1180, "{text}");
     run(
         &mut b,
         &[

@@ -183,7 +183,7 @@ async fn unsharded_table_trigger_is_recreated_and_undo_preserves_other_columns()
     run(&mut c, &change).await;
     let dirty_write = async {
         delete_lock_records(&mut super::direct(&mut other, 1).await).await;
-        run(&mut other, &["UPDATE g SET w = 7"]).await;
+        run(&mut other, &["UPDATE g SET w = 7 WHERE id = 1"]).await;
     };
     let (_, gid) = super::abort_commit(&mut c, dirty_write).await;
     run(&mut c, &[&format!("RESOLVE TRANSACTION '{gid}' UNDO")]).await;
