@@ -250,14 +250,23 @@ impl Session {
         let validating = self.branches.finish_validation(&self.worker);
         let error = match cancellable(&self.worker, &self.io, &self.client.info, validating).await {
             Ok(Ok(())) => return Ok(()),
-            Ok(Err(error)) => error,
-            Err(interrupted) => TransactionError::RolledBack {
-                cause: interrupted.into_message()?,
-            },
+            Ok(Err(error)) => error.into(),
+            // An interruption alone would not tell the client that its transaction has ended.
+            Err(interrupted)
+                if self
+                    .branches
+                    .transaction
+                    .open()
+                    .is_some_and(|open| !open.is_hidden) =>
+            {
+                let cause = interrupted.into_message()?;
+                TransactionError::RolledBack { cause }.into()
+            }
+            Err(interrupted) => interrupted,
         };
         self.branches.rollback_all().await;
         self.branches.forget_reads();
-        Err(error.into())
+        Err(error)
     }
 
     /// Returns true if the next statement is a transaction of its own.
