@@ -1,7 +1,10 @@
 //! Runs interleavings for Adya's anomalies on two shards and on a plain server, and checks the table in
 //! docs/guides/transactions.md against the results. The interleavings follow Kleppmann's Hermitage.
 
+use super::atomic::wait_for;
 use super::reads_after_locks::{ON_TWO_SHARDS, empty_sites};
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::configured::servers_of;
 use crate::locking::locking_reads::Site;
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
@@ -110,19 +113,22 @@ impl Step {
 struct Players {
     sessions: [Conn; 2],
     table: String,
+    /// The shards that may have provisional branches.
+    shards: Vec<Conn>,
 }
 
 impl Players {
-    async fn new(site: &Site, table: &str) -> Self {
+    async fn new(site: &Site, table: &str, shard_ports: &[u16]) -> Self {
         let mut players = Self {
             sessions: site.pair().await.into(),
             table: table.to_string(),
+            shards: Vec::new(),
         };
         let create = format!("CREATE TABLE {table} (id INT PRIMARY KEY, v INT) {ON_TWO_SHARDS}");
         run(&mut players.sessions[0], &[&create]).await;
-        players
-            .run_on_both("SET innodb_lock_wait_timeout = 0")
-            .await;
+        for port in shard_ports {
+            players.shards.push(connect(*port).await);
+        }
         players
     }
 
@@ -149,9 +155,14 @@ impl Players {
         let table = self.table.clone();
         let reset = format!(
             "SET innodb_lock_wait_timeout = DEFAULT; DELETE FROM {table} WHERE id > 0; \
-             INSERT INTO {table} VALUES (1, 10), (2, 20); SET innodb_lock_wait_timeout = 0"
+             INSERT INTO {table} VALUES (1, 10), (2, 20)"
         );
         run(&mut self.sessions[0], &[&reset]).await;
+        // Global row locks end shortly after COMMIT has returned, and would count as a conflict.
+        for shard in &mut self.shards {
+            wait_for(shard, "SELECT COUNT(*) FROM shardwright_sys.provisional", 0).await;
+        }
+        self.run_on_both("SET innodb_lock_wait_timeout = 0").await;
         self.run_on_both(&format!("SET TRANSACTION ISOLATION LEVEL {level}; BEGIN"))
             .await;
         let mut history = History::default();
@@ -188,6 +199,8 @@ impl Players {
             }
             if steps.iter().all(|step| step.session != session) {
                 waiting.clear();
+                self.run_on_both("SET innodb_lock_wait_timeout = DEFAULT")
+                    .await;
             }
         }
         let rows = self.sessions[0].query(format!("SELECT v FROM {table} ORDER BY id"));
@@ -228,15 +241,15 @@ async fn table_row(anomaly: &Anomaly, mut cluster: Players, mut server: Players)
     row
 }
 
-pub async fn check_manual([cluster, server]: &[Site; 2]) {
+pub async fn check_manual([cluster, server]: &[Site; 2], compensating_shards: &[u16]) {
     let mut rows = Vec::new();
     let mut running = Vec::new();
     for (n, anomaly) in ANOMALIES.iter().enumerate() {
         let table = format!("anomaly{n}");
         let row = table_row(
             anomaly,
-            Players::new(cluster, &table).await,
-            Players::new(server, &table).await,
+            Players::new(cluster, &table, compensating_shards).await,
+            Players::new(server, &table, &[]).await,
         );
         if cluster.is_mysql {
             // Its shortest lock wait takes a second.
@@ -257,9 +270,14 @@ pub async fn check_manual([cluster, server]: &[Site; 2]) {
 #[tokio::test]
 async fn the_manual_lists_the_anomalies_of_each_level() {
     // Not the shared cluster, where another test's gap lock in the lock table would count as a conflict.
-    let cluster = crate::harness::cluster::Cluster::start("anomalies", 2, &[]);
+    let cluster = Cluster::start("anomalies", 2, &[]);
+    let shards = Vec::from_iter(servers_of(&cluster, 2).iter().map(|server| server.port));
     for mode in super::coordinator_abort::MODES {
         cluster.set("transaction_mode", mode);
-        check_manual(&empty_sites(cluster.port, cluster.shard_port, mode).await).await;
+        check_manual(
+            &empty_sites(cluster.port, cluster.shard_port, mode).await,
+            &shards,
+        )
+        .await;
     }
 }

@@ -3,6 +3,7 @@
 use super::atomic::fault_injector::{FaultAction, FaultInjector, FaultRule};
 use crate::harness::cluster::{connect, connect_as, error_of, xa_cluster};
 use crate::harness::configured::{ProxyProcess, servers_of};
+use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::ctl_at;
 use crate::schema_change::stored_objects::run;
@@ -17,7 +18,13 @@ async fn commit_is_atomic_or_names_the_shards_that_committed() {
     servers[1].port = faults
         .start_relay(servers[1].port, Default::default())
         .await;
-    let settings = [("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1")];
+    let dir = TestDir::new("locked-commit-token");
+    let token = dir.join("token").display().to_string();
+    meta_client::token::read_or_create(token.as_ref()).unwrap();
+    let settings = [
+        ("SHARDWRIGHT_ALERTS__PENDING_PERIOD_S", "1"),
+        ("SHARDWRIGHT_ADMIN__TOKEN_FILE", &*token),
+    ];
     let proxy = ProxyProcess::start_with_env("locked-commit", &servers, &users(), &settings);
     let mut observer = connect_as(proxy.port, "both", PASSWORD).await;
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY LIST (id) \
@@ -77,9 +84,12 @@ async fn commit_is_atomic_or_names_the_shards_that_committed() {
     assert!(code == 1180 && text.contains(outcome), "{text}");
     assert_eq!(values().await, [3, 0]);
     eventually("the alert names the shards", async || {
-        ctl_at(proxy.admin, &["alert", "list", "--output", "json"])
-            .1
-            .contains(outcome)
+        ctl_at(
+            proxy.admin,
+            &["alert", "list", "--output", "json", "--token-file", &token],
+        )
+        .1
+        .contains(outcome)
     })
     .await;
     run(&mut observer, &["DROP DATABASE locked_commit"]).await;

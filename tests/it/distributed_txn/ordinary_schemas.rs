@@ -85,18 +85,12 @@ impl Comparison {
         run(blocker, &["BEGIN"]).await;
         for kind in self.kinds.clone() {
             let mut c = log_in(port).await.unwrap();
+            run(&mut c, &["SET shardwright_consistent_read = ON"]).await;
             if self.begin(&mut c, &kind).await.is_none() {
                 continue;
             }
-            // This validates the reads now. At COMMIT, they would wait for the kinds that are in doubt.
-            run(
-                &mut c,
-                &[
-                    "SET shardwright_consistent_read = ON",
-                    "SELECT COUNT(*) FROM bank.moves",
-                ],
-            )
-            .await;
+            // An atomic read validates all earlier ones, which at COMMIT would wait for the other kinds.
+            run(&mut c, &["SELECT COUNT(*) FROM bank.moves"]).await;
             let gid: String = c
                 .query_first("SELECT @@shardwright_gid")
                 .await

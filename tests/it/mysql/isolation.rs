@@ -36,5 +36,5 @@ async fn locks_and_snapshots_protect_what_they_do_on_a_single_server() {
     ];
     reads_after_locks::check_payments(&sites[0]).await;
     reads_after_locks::check_snapshot_starts(&sites).await;
-    anomalies::check_manual(&sites).await;
+    anomalies::check_manual(&sites, &[]).await;
 }

@@ -1,4 +1,4 @@
-//! Checks that a view's query from the catalog can stand in for the view. That text has no character set
+//! Checks that a view's query from the catalog means the same as the view. That text has no character set
 //! introducers and has `?` for characters outside utf8mb3. Unlike the view, it also sees temporary tables.
 
 use super::exact_definition::{InexactDdl, exact_ddl};
