@@ -124,7 +124,7 @@ area! {
     /// A READ COMMITTED transaction must read the tables that it has changed on its own connections, which
     /// keep no snapshot. Commits are then paused during the query, for at most
     /// `transactions.snapshot_hold_ms`.
-    ConsistentReadTooSlow = ER_LOCK_WAIT_TIMEOUT, Aborted, No:
+    ConsistentReadTooSlow = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:
         "The query took longer than transactions.snapshot_hold_ms, so its result may not be consistent; \
          run it before the transaction's writes, outside the transaction, or under REPEATABLE READ";
 

@@ -375,11 +375,6 @@ impl Branches {
         client.info.position.add_shard(shard);
         if let Some(reads) = client.statement.reads {
             self.await_commits(worker, client, &[shard], reads).await?;
-            self.reads.visit(shard, reads, Instant::now());
-        } else if (self.in_transaction() || !client.settings.autocommit)
-            && client.statement.write_set.borrow().locks_reads
-        {
-            self.reads.note_possible_snapshot(shard, Instant::now());
         }
         let xid = self.enlist(worker, client, shard)?;
         let wanted = client.settings.wanted(user_variables);
@@ -407,6 +402,8 @@ impl Branches {
             }
         }
         let is_transactional = self.transaction != Transaction::Idle || !client.settings.autocommit;
+        // Only now: a statement that got no connection has read nothing.
+        self.note_visit(client, shard, is_transactional);
         // A branch keeps the level with which it began.
         let begins = is_transactional && self.get(shard).is_some_and(|b| !b.open);
         let locks = client.statement.write_set.borrow().locks_reads

@@ -8,7 +8,7 @@ use crate::worker::failover_buffer::Progress;
 use catalog::ShardId;
 use errors::{AvailabilityError, TransactionError};
 use shard::ShardError;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::{JoinError, JoinSet};
 use txn::read_validation::{ReadCheck, ReadCheckError, StatementReads};
 
@@ -62,6 +62,20 @@ impl Branches {
         self.reads.passed(&check);
         client.statement.has_awaited_commits.set(true);
         Ok(())
+    }
+
+    /// Records that the running statement is about to use a shard.
+    pub(super) fn note_visit(
+        &mut self,
+        client: &ClientState,
+        shard: ShardId,
+        is_transactional: bool,
+    ) {
+        if let Some(reads) = client.statement.reads {
+            self.reads.visit(shard, reads, Instant::now());
+        } else if is_transactional && client.statement.write_set.borrow().locks_reads {
+            self.reads.note_possible_snapshot(shard, Instant::now());
+        }
     }
 
     fn is_open_on(&self, shard: ShardId) -> bool {
