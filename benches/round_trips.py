@@ -66,6 +66,9 @@ OPERATIONS = {
                              " update orders set total = total + 1 where user_id = {a}; commit",
     "two-shard transfer": "begin; update users set balance = balance - 1 where id = {a};"
                           " update users set balance = balance + 1 where id = {b}; commit",
+    "one-shard writes by key": "begin; update users set balance = balance - 1 where id = {a};"
+                               " update orders set total = total + 1 where id = {o} and user_id = {a}; commit",
+    "read after a lock": "begin; select * from users where id = {a} for update; select * from users where id = {b}; commit",
     "ORM transaction by id": "begin; select * from orders where id = {o} for update; update orders set state = state + 1 where id = {o};"
                              " select * from orders where id = {o}; commit",
 }

@@ -65,10 +65,12 @@ refused: UPDATE pick JOIN dst USING (id) SET pick.n = dst.n
 DROP TEMPORARY TABLE pick, more
 error 1146: INSERT INTO dst (id, n) SELECT id + 100, n FROM pick
 -- SHOW CREATE TABLE rounds FLOAT defaults, and information_schema alters the strings of views.
--- mark: skipped on postgres
 CREATE TABLE floats (id INT PRIMARY KEY, f FLOAT DEFAULT 1234567, g FLOAT NOT NULL DEFAULT -1.0000001) COMMENT 'shard by hash(id)'
 INSERT INTO floats (id) SELECT id + 10 FROM src
 SELECT id, f + 0e0, g + 0e0 FROM floats ORDER BY id
+-- mark: skipped on postgres
+CREATE VIEW with_latin1 AS SELECT COUNT(*) + LENGTH(_latin1'a') AS n FROM src
+SELECT n FROM with_latin1
 CREATE VIEW with_emoji AS SELECT id, COUNT(*) + LENGTH('é😀') AS n FROM src GROUP BY id
 CREATE VIEW with_introducer AS SELECT COUNT(*) + (_binary'a' = 'A') AS n FROM src
 -- mark: none

@@ -10,10 +10,12 @@
 //! listings. Neither does I/O, and the commit simulation runs both. The [`ReadValidator`] queries the shards.
 
 mod check;
+mod early_snapshots;
 mod shared_query;
 mod tracker;
 mod validator;
 
 pub use check::{ProvisionalWait, ReadCheck, WaitProgress};
+pub use early_snapshots::{EarlySnapshots, SnapshotUse};
 pub use tracker::{ReadTracker, ReadValidation, StatementReads, UnlockedReads};
 pub use validator::{ReadCheckError, ReadValidator};

@@ -128,6 +128,12 @@ area! {
         "The query took longer than transactions.snapshot_hold_ms, so its result may not be consistent; \
          run it before the transaction's writes, outside the transaction, or under REPEATABLE READ";
 
+    /// With `shardwright_consistent_read = ON`, the first plain read of a REPEATABLE READ transaction starts
+    /// the snapshots of all shards. A read inside a statement that also locks rows starts only its own.
+    EarlySnapshot { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This read cannot be consistent across shards, because a routine, a trigger or the subquery of a \
+         locking read starts the snapshot of shard {shard} by itself; run a plain SELECT before that statement";
+
     /// A read after a lock waits until the lock's previous holder is visible on every shard, and a session
     /// waits for its own last commit. The limit is `transactions.snapshot_wait_ms`.
     EarlierCommitUnfinished { gid: String, shard: String } = ER_LOCK_WAIT_TIMEOUT, Aborted, Transaction:

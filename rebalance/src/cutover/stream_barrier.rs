@@ -7,7 +7,7 @@ use crate::server::connections::{Role, ShardConns, restore_settings};
 use catalog::stream::{StreamBarrier, StreamLayout, StreamStatement};
 use catalog::{Catalog, Reshard, ReshardStep, TableName};
 use meta_client::MetaError;
-use schema::exact_definition::rounded_definition;
+use schema::exact_definition::definition;
 use shard::ServerConn;
 use std::collections::BTreeMap;
 use stream::barrier::{BarrierWriter, StreamBarrierError, unchecked_statement};
@@ -25,7 +25,7 @@ pub async fn streamed_creation(
     name: &TableName,
 ) -> Result<StreamStatement, ReshardError> {
     restore_settings(conn).await?;
-    let create = rounded_definition(conn, name).await?;
+    let create = definition(conn, name).await?;
     let create = create.replacen("CREATE TABLE", "CREATE TABLE IF NOT EXISTS", 1);
     Ok(unchecked_statement(&name.database, create))
 }

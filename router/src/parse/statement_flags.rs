@@ -28,7 +28,7 @@ pub struct StatementFlags {
     pub needs_text_protocol: bool,
     /// CALL or a compound statement.
     pub runs_statements: bool,
-    /// Set by the planner of a staged write, which locks all that it reads, also through views.
+    /// Set by the planner of a staged write or a SET, which locks all that it reads, also through views.
     pub locks_sources: bool,
     /// LOAD DATA or LOAD XML.
     pub loads: bool,

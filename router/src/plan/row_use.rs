@@ -3,7 +3,7 @@
 
 use super::{Plan, PlannedStatement, Target};
 use crate::analyze::read_dependencies::required_key::matches_one_row;
-use crate::parse::tokens::is_any_word;
+use crate::parse::tokens::{enclosing, is_any_word};
 use crate::plan::locking::subquery_locks::with_shared_subqueries;
 use catalog::definition::{RowAccess, Trigger};
 use catalog::{Catalog, Table};
@@ -34,6 +34,8 @@ pub struct RowUse {
     pub locking: RowLocking,
     /// The statement is known to have a plain read, which starts the snapshot of a transaction.
     pub starts_snapshot: bool,
+    /// A plain read may follow a lock within the statement, so its snapshot must not start before it.
+    pub reads_after_locking: bool,
     /// A routine or trigger may read tables that the statement does not name.
     pub reads_other_tables: bool,
 }
@@ -76,6 +78,7 @@ impl RowUse {
                 locking
             },
             starts_snapshot: classifier.starts_snapshot(),
+            reads_after_locking: classifier.reads_after_locking(),
             reads_other_tables,
         })
     }
@@ -128,8 +131,58 @@ impl Classifier<'_> {
             | Statement::Do
             | Statement::Handler
             | Statement::Set(Set::Session(_)) => RowLocking::Mixed,
+            _ if self.inspects_rows() => RowLocking::Unlocked,
             _ => return None,
         })
+    }
+
+    /// True for CHECKSUM TABLE, and for the EXPLAIN of a plain read, which reads its constant rows.
+    fn inspects_rows(&self) -> bool {
+        let has_verb = |at: usize, verbs: &[&str]| {
+            self.tokens
+                .get(at)
+                .is_some_and(|token| is_any_word(self.text, *token, verbs))
+        };
+        match self.planned.statement {
+            Statement::Explain(at) => {
+                has_verb(at, &["SELECT", "WITH"]) && !self.planned.flags.locking
+            }
+            _ => has_verb(0, &["CHECKSUM"]),
+        }
+    }
+
+    fn reads_after_locking(&self) -> bool {
+        if self.starts_snapshot() {
+            return self.planned.flags.locking && self.selects_subquery();
+        }
+        let events: &[&str] = match self.planned.statement {
+            Statement::Update => &["UPDATE"],
+            Statement::Delete => &["DELETE"],
+            Statement::Insert(_) | Statement::Load(_) if !self.has(&["REPLACE", "DUPLICATE"]) => {
+                &["INSERT"]
+            }
+            Statement::Insert(_) | Statement::Load(_) => &["INSERT", "UPDATE", "DELETE"],
+            _ => &[],
+        };
+        let triggers = self
+            .tables
+            .iter()
+            .flat_map(|table| &table.definition.triggers);
+        let mut fired =
+            triggers.filter(|trigger| events.iter().any(|event| trigger.event.ends_with(event)));
+        self.planned.routines.may_read_plainly || fired.any(may_select)
+    }
+
+    /// True if the select list has a subquery, which a server evaluates once the row is locked.
+    fn selects_subquery(&self) -> bool {
+        let is = |at: usize, word: &str| is_any_word(self.text, self.tokens[at], &[word]);
+        let is_outermost =
+            |at: usize, word: &str| is(at, word) && enclosing(self.tokens, at).is_none();
+        (0..self.tokens.len())
+            .skip_while(|at| !is_outermost(*at, "SELECT"))
+            .skip(1)
+            .take_while(|at| !is_outermost(*at, "FROM"))
+            .any(|at| is(at, "SELECT"))
     }
 
     fn locks_every_table(&self) -> bool {
@@ -167,7 +220,7 @@ impl Classifier<'_> {
         let planned = self.planned;
         let only_calls = matches!(planned.statement, Statement::Call | Statement::Query)
             && !planned.flags.locking;
-        if only_calls && planned.routines.has_only_plain_reads {
+        if only_calls && planned.routines.has_only_plain_reads || self.inspects_rows() {
             return true;
         }
         // The tables of a routed call are those of its routine, which may begin with a lock.
@@ -184,6 +237,15 @@ impl Classifier<'_> {
             && (!planned.flags.locking
                 || with_shared_subqueries(self.text, self.tokens) != self.text)
     }
+}
+
+/// True for a trigger that may have a plain read. The subqueries of its other statements lock their rows.
+fn may_select(trigger: &Trigger) -> bool {
+    trigger.analysis.as_ref().is_none_or(|analysis| {
+        let mut statements = analysis.statements.iter();
+        statements.any(|statement| statement.access == RowAccess::Reads)
+            && analysis.body.to_uppercase().contains("INTO")
+    })
 }
 
 /// True for a trigger that reads no table, such as one that writes an audit row.

@@ -188,8 +188,7 @@ impl Dialect {
 
     /// Reads the definition of a table, or of the temporary table that hides it.
     pub(crate) async fn definition(&mut self, restore: &str, name: &TableName) -> Outcome<PgTable> {
-        let create =
-            schema::exact_definition::rounded_definition(self.copying(restore), name).await?;
+        let create = schema::exact_definition::definition(self.copying(restore), name).await?;
         PgTable::parse(name, &create).map_err(unsupported)
     }
 

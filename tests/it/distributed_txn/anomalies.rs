@@ -1,5 +1,5 @@
 //! Runs interleavings for Adya's anomalies on two shards and on a plain server, and checks the table in
-//! docs/guides/transactions.md against the results. The interleavings follow Kleppmann's Hermitage.
+//! docs/guides/isolation.md against the results. The interleavings follow Kleppmann's Hermitage.
 
 use super::atomic::wait_for;
 use super::reads_after_locks::{ON_TWO_SHARDS, empty_sites};
@@ -262,7 +262,7 @@ pub async fn check_manual([cluster, server]: &[Site; 2], compensating_shards: &[
         rows.push(row.await.unwrap());
     }
     let table = rows.join("\n");
-    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guides/transactions.md");
+    let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/guides/isolation.md");
     let manual = std::fs::read_to_string(manual).unwrap();
     assert!(manual.contains(&table), "the manual should have:\n{table}");
 }

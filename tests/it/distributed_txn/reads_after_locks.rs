@@ -1,6 +1,6 @@
 //! A plain read after a lock sees what the lock's previous holder has committed, as on a single server.
 
-use crate::harness::cluster::{connect, plain, shared, xa_cluster};
+use crate::harness::cluster::{connect, error_of, plain, shared, xa_cluster};
 use crate::harness::tier::by_tier;
 use crate::locking::locking_reads::Site;
 use crate::schema_change::stored_objects::run;
@@ -65,6 +65,14 @@ pub async fn check_payments(site: &Site) {
         "SELECT SUM(balance) FROM account",
         "SELECT balance FROM customer c JOIN account a ON a.id = c.id + 1",
     ];
+    let locking_reads = [
+        "SELECT (SELECT balance FROM account WHERE id = 2) FROM customer WHERE id = 1 FOR UPDATE",
+        "SELECT (SELECT SUM(balance) FROM account a WHERE a.id > c.id) FROM customer c WHERE id = 1 FOR UPDATE",
+    ];
+    let pairs = locks
+        .into_iter()
+        .flat_map(|lock| reads.map(|read| (lock, read)));
+    let pairs = pairs.chain(locking_reads.map(|read| ("DO 0", read)));
     for level in ["REPEATABLE READ", "READ COMMITTED"] {
         for c in [&mut a, &mut b] {
             run(
@@ -73,9 +81,7 @@ pub async fn check_payments(site: &Site) {
             )
             .await;
         }
-        for round in 0..by_tier(24, 1_000) {
-            let lock = locks[round % locks.len()];
-            let read = reads[round % reads.len()];
+        for (lock, read) in pairs.clone().cycle().take(by_tier(24, 1_000)) {
             run(&mut a, &["UPDATE account SET balance = 100 WHERE id = 2"]).await;
             tokio::join!(pay(&mut a, lock, read), pay(&mut b, lock, read));
             assert_eq!(
@@ -185,4 +191,44 @@ async fn a_row_lock_prevents_an_overdraft_on_another_shard() {
 #[tokio::test]
 async fn the_snapshot_starts_at_the_first_plain_read() {
     check_snapshot_starts(&empty_sites(shared().port, plain().shard_port, "snapshots").await).await;
+}
+
+#[tokio::test]
+async fn atomic_reads_do_not_mix_in_a_snapshot_that_another_statement_started() {
+    let [site, _] = empty_sites(shared().port, plain().shard_port, "early").await;
+    let (mut reader, mut writer) = site.pair().await;
+    let setup = [
+        &format!("CREATE TABLE account (id INT PRIMARY KEY, balance INT) {ON_TWO_SHARDS}"),
+        "INSERT INTO account VALUES (1, 0), (2, 0), (3, 0)",
+        "CREATE PROCEDURE touch(wanted INT) BEGIN UPDATE account SET balance = 0 WHERE id = wanted; \
+         SELECT balance FROM account WHERE id = wanted; END",
+        "SET shardwright_consistent_read = ON",
+    ];
+    run(&mut reader, &setup).await;
+    let transfer = "UPDATE account SET balance = balance + IF(id = 1, -5, 5) WHERE id IN (1, 2)";
+    let total = "SELECT SUM(balance) FROM account";
+    for first in [
+        "EXPLAIN SELECT * FROM account WHERE id = 1",
+        "CHECKSUM TABLE account",
+    ] {
+        run(&mut reader, &["BEGIN", first]).await;
+        run(&mut writer, &[transfer]).await;
+        assert_eq!(reader.query_first(total).await.unwrap(), Some(0), "{first}");
+    }
+    for first in [
+        "CALL touch(3)",
+        "SELECT (SELECT balance FROM account WHERE id = 1) FROM account WHERE id = 3 FOR UPDATE",
+    ] {
+        run(&mut reader, &["BEGIN", first]).await;
+        run(&mut writer, &[transfer]).await;
+        let (_, message) = error_of(&mut reader, total).await;
+        // On a busy machine, the cut can expire.
+        assert!(
+            message.contains("by itself") || message.contains("snapshot_hold_ms"),
+            "{first}: {message}"
+        );
+        run(&mut reader, &["BEGIN", total, first]).await;
+        run(&mut writer, &[transfer]).await;
+        assert_eq!(reader.query_first(total).await.unwrap(), Some(0), "{first}");
+    }
 }

@@ -69,6 +69,10 @@ async fn outcomes(site: &Site, rule: &str) -> Vec<String> {
             &["UPDATE entry SET amount = 520 WHERE book = 1"],
         )
         .await;
+        if VIEWS[..4].contains(&view) {
+            let set = "SET @total = (SELECT SUM(total) FROM seen)";
+            run(&mut c, &[set, "INSERT INTO closed VALUES (30, @total)"]).await;
+        }
         for write in WRITES {
             assert!(changed(&mut c, write).await.is_ok(), "{view}: {write}");
         }

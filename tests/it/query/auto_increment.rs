@@ -489,6 +489,14 @@ async fn ids_that_an_update_assigns_are_not_generated_again() {
             run(&mut c, &[&update, "REPLACE INTO t (k) VALUES (2)"]).await;
             assert!(c.last_insert_id() > Some(id), "{rule}: {update}");
         }
+        let through_view = [
+            "CREATE VIEW v AS SELECT id, k FROM t",
+            "UPDATE v SET id = 9000 WHERE id = 7000 AND k = 1",
+            "DROP VIEW v",
+            "REPLACE INTO t (k) VALUES (2)",
+        ];
+        run(&mut c, &through_view).await;
+        assert!(c.last_insert_id() > Some(9000), "{rule}");
         run(&mut c, &["DROP TABLE t"]).await;
     }
 }

@@ -1,6 +1,7 @@
 //! Tracks where a session has locked and read rows, and derives the checks that are due.
 
 use super::check::{ReadCheck, UnvalidatedReads};
+use super::early_snapshots::{EarlySnapshots, SnapshotUse};
 use catalog::ShardId;
 use peers::call::TableBits;
 use std::collections::BTreeSet;
@@ -41,6 +42,8 @@ pub struct StatementReads {
     pub validation: ReadValidation,
     /// The tables whose changes it may see.
     pub tables: TableBits,
+    /// Set if the transaction wants one snapshot of all shards.
+    pub snapshot: Option<SnapshotUse>,
 }
 
 /// The running statement's use of a shard.
@@ -69,6 +72,8 @@ struct ShardState {
 /// The locks and reads of one session.
 #[derive(Debug, Default)]
 pub struct ReadTracker {
+    /// The snapshots that statements have started by themselves.
+    pub early_snapshots: EarlySnapshots,
     shards: Vec<ShardState>,
     has_locks: bool,
     has_cut: bool,
@@ -296,6 +301,7 @@ impl ReadTracker {
     /// Forgets the locks and reads of a transaction that has ended.
     pub fn end_transaction(&mut self) {
         self.shards.clear();
+        self.early_snapshots = EarlySnapshots::default();
         self.has_locks = false;
         self.has_cut = false;
         self.unvalidated_since = None;

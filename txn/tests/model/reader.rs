@@ -13,6 +13,7 @@ const LOCKING_READ: StatementReads = StatementReads {
     unlocked: UnlockedReads::None,
     validation: ReadValidation::Always,
     tables: TableBits::ALL,
+    snapshot: None,
 };
 const PLAIN_READ: StatementReads = StatementReads {
     locks: false,

@@ -7,7 +7,7 @@ use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement;
 use crate::exec::sink::DiscardSink;
 use crate::session::{ExecError, Session};
-use router::plan::locking::subquery_locks::with_shared_subqueries;
+use router::plan::locking::subquery_locks::{SET_VALUES, with_shared_subqueries};
 use sql::ident::quote_name;
 use sql::set::{Assignment, SetTarget};
 
@@ -50,7 +50,7 @@ pub(super) async fn run(
     }
     text.extend_from_slice(format!("INTO {} FROM (SELECT ", into.join(", ")).as_bytes());
     text.extend_from_slice(&values.join(&b", "[..]));
-    text.extend_from_slice(b" LIMIT 1) AS read_first");
+    text.extend_from_slice(format!(" LIMIT 1) AS {SET_VALUES}").as_bytes());
     if session.branches.in_transaction() || !session.client.settings.autocommit {
         // As in every statement except SELECT, a server reads the latest rows and locks them.
         text = with_shared_subqueries(&text, &session.lex(&text)?.tokens);

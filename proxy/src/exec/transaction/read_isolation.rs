@@ -15,7 +15,7 @@ use router::Operator;
 use router::plan::row_use::{RowLocking, RowUse};
 use shard::{Begin, Isolation};
 use sql::Statement;
-use txn::read_validation::{ReadValidation, StatementReads, UnlockedReads};
+use txn::read_validation::{ReadValidation, SnapshotUse, StatementReads, UnlockedReads};
 
 /// What [`end`] needs from [`begin`].
 pub(crate) struct ReadScope {
@@ -35,7 +35,8 @@ pub(crate) async fn begin(session: &mut Session, run: Run<'_>) -> Result<ReadSco
     };
     session.branches.check_validation(&session.worker).await?;
     scope.is_atomic = row_use.starts_snapshot && wants_atomic_reads(session);
-    if scope.is_atomic && !session.autocommits() {
+    let starts_early = snapshot_use(session, row_use).is_some_and(|usage| usage.starts_early);
+    if scope.is_atomic && !session.autocommits() && !starts_early {
         Box::pin(snapshot::open_in_transaction(session, run)).await?;
     }
     let reads = statement_reads(session, row_use, &scope, run);
@@ -96,6 +97,19 @@ fn statement_reads(
         unlocked,
         validation,
         tables: run.plan.read_tables,
+        snapshot: snapshot_use(session, row_use),
+    })
+}
+
+/// Returns `None` unless the session's transaction wants one snapshot of all shards.
+fn snapshot_use(session: &Session, row_use: RowUse) -> Option<SnapshotUse> {
+    let is_wanted = !session.autocommits()
+        && wants_atomic_reads(session)
+        && isolation_level(session) == Isolation::RepeatableRead
+        && snapshot::can_span_shards(session);
+    is_wanted.then(|| SnapshotUse {
+        starts_early: row_use.reads_after_locking && !session.branches.reads.has_cut(),
+        is_atomic: row_use.starts_snapshot,
     })
 }
 
@@ -127,7 +141,12 @@ pub(crate) async fn await_commits(
 ) -> Result<(), ExecError> {
     let tracker = &session.branches.reads;
     let may_wait = tracker.has_locks() || tracker.follows_commits();
-    let Some(mut reads) = session.client.statement.reads.filter(|_| may_wait) else {
+    let Some(mut reads) = session
+        .client
+        .statement
+        .reads
+        .filter(|reads| may_wait || reads.snapshot.is_some())
+    else {
         return Ok(());
     };
     let shards = match operator {

@@ -356,7 +356,7 @@ pub(crate) fn is_autocommit_read(
 }
 
 /// Returns true in a client's transaction that can have a snapshot of every shard.
-fn can_span_shards(session: &Session) -> bool {
+pub(super) fn can_span_shards(session: &Session) -> bool {
     let client = &session.client;
     let is_usable = match &session.branches.transaction {
         Transaction::Idle => !client.settings.autocommit,

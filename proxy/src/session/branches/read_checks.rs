@@ -25,6 +25,12 @@ impl Branches {
         shards: &[ShardId],
         reads: StatementReads,
     ) -> Result<(), ExecError> {
+        if let Some(usage) = reads.snapshot
+            && let Err(shard) = self.reads.early_snapshots.admit(shards, usage)
+        {
+            let shard = worker.catalog().shard_name(shard).to_string();
+            return Err(TransactionError::EarlySnapshot { shard }.into());
+        }
         let check = self.reads.check_before(shards, reads);
         if check.is_empty() {
             return Ok(());

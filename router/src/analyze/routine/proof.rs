@@ -35,6 +35,8 @@ pub struct RoutineRouting {
     pub is_dynamic: bool,
     /// It has a locking read, or uses named locks.
     may_lock: bool,
+    /// It may read a table without a lock.
+    pub(crate) may_read_plainly: bool,
     /// It may commit or roll back.
     pub may_end_transaction: bool,
     /// It may change the state of the session.
@@ -244,6 +246,7 @@ impl RoutineRouting {
         Self {
             is_dynamic,
             may_lock: flags.locking || flags.named_locks,
+            may_read_plainly: is_dynamic || has_plain_read(program),
             may_end_transaction: program.may_end_transaction(),
             may_bypass_undo: routine.may_bypass_undo(),
             default_shard_feature: features.iter().find(|(is_used, _)| *is_used).map(|f| f.1),
@@ -290,6 +293,7 @@ impl RoutineRouting {
         self.routines.extend(callee.routines);
         self.is_dynamic |= callee.is_dynamic;
         self.may_lock |= callee.may_lock;
+        self.may_read_plainly |= callee.may_read_plainly;
         self.may_end_transaction |= callee.may_end_transaction;
         self.may_change_session |= callee.may_change_session;
         self.may_bypass_undo |= callee.may_bypass_undo;
@@ -461,4 +465,16 @@ fn check_confined(
         Some(routine) => Err(RoutineObstacle::DynamicSql(format!("the {}", routine.id))),
         None => Ok(()),
     }
+}
+
+/// True if one of a program's statements selects from a table, and neither locks nor changes rows.
+fn has_plain_read(Program { text, tokens }: Program<'_>) -> bool {
+    tokens
+        .split(|token| &text[token.range()] == b";")
+        .any(|tokens| {
+            let has = |word: &str| Program { text, tokens }.has_phrase(&[word]);
+            has("SELECT")
+                && has("FROM")
+                && !["UPDATE", "SHARE", "INSERT", "DELETE"].into_iter().any(has)
+        })
 }

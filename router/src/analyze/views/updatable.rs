@@ -83,7 +83,7 @@ impl UpdatableView {
     }
 
     /// The view's name for a base table column.
-    fn name_of(&self, column: &str) -> Option<String> {
+    pub(crate) fn name_of(&self, column: &str) -> Option<String> {
         let mut columns = self.columns();
         let found = columns.find(|(_, c)| c.is_some_and(|c| c.name.is_name(column)));
         found.map(|(name, _)| name.clone())

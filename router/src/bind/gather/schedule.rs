@@ -243,6 +243,8 @@ struct Pending<'r> {
 #[derive(Debug)]
 pub struct FetchSchedule<'r> {
     pending: Vec<Pending<'r>>,
+    /// The fetches that wait until all of `pending` have run.
+    deferred: Vec<Pending<'r>>,
     done: Vec<TableRead<'r>>,
     /// The instances whose rows are complete, with their tables.
     complete: BTreeMap<TableInstanceId, &'r GatherTableRoute>,
@@ -259,15 +261,34 @@ impl<'r> FetchSchedule<'r> {
         });
         Self {
             pending: pending.collect(),
+            deferred: Vec::new(),
             done: Vec::new(),
             complete: BTreeMap::new(),
             locks,
         }
     }
 
+    /// Runs the locking fetches of a query first, with those that select their rows. As on a server, its
+    /// other subqueries then see what the locks' previous holders have committed.
+    pub fn lock_first(&mut self) {
+        self.deferred = std::mem::take(&mut self.pending);
+        while let Some(next) = self.deferred.iter().position(|p| self.leads_to_locks(p)) {
+            self.pending.push(self.deferred.remove(next));
+        }
+    }
+
+    fn leads_to_locks(&self, fetch: &Pending<'_>) -> bool {
+        let mut links = self.pending.iter().flat_map(|p| &p.open);
+        !fetch.read.copied.lock.is_empty()
+            || links.any(|link| fetch.read.fetch.serves.contains(&link.from.0))
+    }
+
     /// The next step; `None` when all rows are fetched. A request is repeated until its result is recorded.
     pub fn step(&mut self) -> Option<FetchStep<'r>> {
         loop {
+            if self.pending.is_empty() {
+                self.pending = std::mem::take(&mut self.deferred);
+            }
             for link in self.pending.iter().flat_map(|p| &p.open) {
                 if let Some(source) = self.complete.get(&link.from.0) {
                     return Some(FetchStep::Keys(source, link));

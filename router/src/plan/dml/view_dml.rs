@@ -71,7 +71,14 @@ impl Planner<'_> {
             _ => None,
         };
         let cross_shard = refusal.map(|r| Box::new(CrossShardPlan::refused(r)));
-        Ok(Plan::Query(QueryPlan { cross_shard, ..f }))
+        let assigned_ids = self
+            .assigned_ids(analysis, Some(view))
+            .ok_or_else(needs_staging)?;
+        Ok(Plan::Query(QueryPlan {
+            cross_shard,
+            assigned_ids,
+            ..f
+        }))
     }
 }
 

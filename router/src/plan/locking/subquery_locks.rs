@@ -5,6 +5,9 @@ use crate::parse::tokens::is_word;
 use sql::splice::Splices;
 use sql::{Op, Token, TokenKind};
 
+/// The derived table of that SELECT. Its locks also reach through views, unlike those of a client's query.
+pub const SET_VALUES: &str = "__SHARDWRIGHT_SET";
+
 /// The scan state inside one pair of parentheses.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Inside {

@@ -33,6 +33,8 @@ pub struct CalledRoutines {
     pub preserves_transaction: bool,
     /// The routines are known to read tables, and to lock nothing.
     pub(crate) has_only_plain_reads: bool,
+    /// A routine may read a table without a lock.
+    pub(crate) may_read_plainly: bool,
     /// See [`StatementFlags::preserves_session`](crate::StatementFlags::preserves_session).
     pub(crate) preserves_session: bool,
 }
@@ -90,6 +92,7 @@ impl Planner<'_> {
             }
         }
         for (_, found) in &routed {
+            effects.may_read_plainly |= found.may_read_plainly;
             effects.objects.extend(found.tables.iter().cloned());
             effects
                 .objects

@@ -30,6 +30,7 @@ use crate::parse::statement_flags::{StatementFlags, StoredCalls};
 use crate::parse::tokens::is_word;
 use crate::plan::ddl::steps::shards_of;
 use crate::plan::locking::lock_clause::TableLock;
+use crate::plan::locking::subquery_locks::SET_VALUES;
 use crate::plan::{KeyedTable, Planner};
 use catalog::{Placement, ShardId, Sharding, Table, TableId, TableName};
 use column_pruning::UsedNames;
@@ -254,6 +255,8 @@ impl Planner<'_> {
         // Assigned user variables are read back from the connection that runs the statement.
         let flags = StatementFlags {
             writes_user_variables: false,
+            locks_sources: self.flags.locks_sources
+                || self.flags.locking && self.has_word(SET_VALUES.as_bytes()),
             ..self.flags
         };
         let mut gather = Planner { flags, ..self }.plan_gather(keyed, analysis, why)?;

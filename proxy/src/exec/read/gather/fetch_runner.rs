@@ -65,6 +65,8 @@ pub(super) struct Fetcher<'r> {
     locking: Locking<'r>,
     time: Option<&'r str>,
     schedule: FetchSchedule<'r>,
+    /// Rows have been locked since the last read without locks.
+    has_new_locks: bool,
     /// The estimates of earlier executions.
     pub estimates: Option<&'r EstimateCache>,
     /// The suspended read whose first rows are being locked.
@@ -81,12 +83,17 @@ impl<'r> Fetcher<'r> {
         locking: Locking<'r>,
         time: Option<&'r str>,
     ) -> Self {
+        let mut schedule = FetchSchedule::new(route, locking.locks);
+        if locking.staged.is_none() && !locking.is_dry_run {
+            schedule.lock_first();
+        }
         Self {
             route,
             run,
             locking,
             time,
-            schedule: FetchSchedule::new(route, locking.locks),
+            schedule,
+            has_new_locks: false,
             estimates: None,
             next: None,
             targets: Vec::new(),
@@ -211,6 +218,9 @@ impl<'r> Fetcher<'r> {
         let table = &read.copied.table;
         let needs_session = read.copied.needs_session();
         let lock = self.lock_of(read);
+        if lock.is_empty() && std::mem::take(&mut self.has_new_locks) {
+            sources.follow_locks(&read.shards).await?;
+        }
         let known = self.hintable_indexes(sources, gather, read).await?;
         if needs_session {
             sources.use_predicate_settings()
@@ -222,6 +232,7 @@ impl<'r> Fetcher<'r> {
         let Run { catalog, bound, .. } = self.run;
         let time = self.time.filter(|_| needs_session);
         let locks = purpose == Purpose::Copy && !lock.is_empty();
+        self.has_new_locks |= locks;
         let claimed = match ReferenceRowLocker::of(read, catalog, lock).filter(|_| locks) {
             Some(free) => {
                 reference_locks::lock_same_rows(sources, read, free, &known, time, bound).await?
@@ -248,7 +259,7 @@ impl<'r> Fetcher<'r> {
             is_set: false,
         };
         if purpose == Purpose::Estimate {
-            let estimate = if !lock.is_empty()
+            let estimate = if self.locking.locks != LockScope::Nothing
                 && let Some(beside) = sources.for_locking_explain()
             {
                 semi_join::try_estimate(beside, query).await

@@ -172,6 +172,18 @@ impl<'s> Sources<'s> {
         })
     }
 
+    /// Makes further reads see all that the previous holders of the statement's locks have committed.
+    /// Waits for that on `shards` in parallel.
+    pub(super) async fn follow_locks(&mut self, shards: &[ShardId]) -> Result<(), ExecError> {
+        let Some(reads) = self.client.statement.reads else {
+            return Ok(());
+        };
+        self.branches.reads.end_statement();
+        self.branches
+            .await_commits(self.worker, self.client, shards, reads)
+            .await
+    }
+
     fn interned(&self, mut settings: Settings) -> Rc<Settings> {
         if let Some(isolation) = self.isolation_variable {
             settings.set(isolation, "'READ-UNCOMMITTED'");

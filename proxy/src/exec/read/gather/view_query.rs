@@ -88,12 +88,11 @@ async fn check_literals(
     let text = create.as_bytes();
     let has_introducer =
         Lexed::new(text, LexMode::default(), worker.flavor.get()).is_ok_and(|lexed| {
-            lexed.tokens.iter().any(|token| {
-                let word = &text[token.range()];
-                token.kind == TokenKind::Word
-                    && word.starts_with(b"_")
-                    && !word.starts_with(b"_utf8")
-            })
+            let mut pairs = lexed
+                .tokens
+                .windows(2)
+                .filter(|pair| pair[0].kind == TokenKind::Word);
+            pairs.any(|pair| changes_string(&text[pair[0].range()], &text[pair[1].range()]))
         });
     if has_introducer || query.matches('?').count() > create.matches('?').count() {
         let why = "one of its strings has a character set introducer or a character outside utf8mb3; write \
@@ -101,4 +100,15 @@ async fn check_literals(
         return Err(temp_table_error(&view.name, why));
     }
     Ok(())
+}
+
+/// Returns true if `word` is an introducer without which `literal` would be another string.
+fn changes_string(word: &[u8], literal: &[u8]) -> bool {
+    match word {
+        // Servers print the other bytes as escape sequences.
+        b"_latin1" | b"_ascii" => {
+            !literal.starts_with(b"'") || !literal.is_ascii() || literal.contains(&b'\\')
+        }
+        _ => word.starts_with(b"_") && !word.starts_with(b"_utf8"),
+    }
 }

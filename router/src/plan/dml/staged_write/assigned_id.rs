@@ -6,6 +6,7 @@ use crate::analyze::Analysis;
 use crate::analyze::block::BlockKind;
 use crate::analyze::condition::source;
 use crate::analyze::dml::changed_columns;
+use crate::analyze::views::updatable::UpdatableView;
 use crate::parse::value_source::ValueSource;
 use crate::plan::query_plan::CrossShardPlan;
 use crate::plan::routing::lookup::values_of;
@@ -30,7 +31,7 @@ impl Planner<'_> {
         let (Plan::Query(query), Some(analysis)) = (&mut plan, analysis) else {
             return plan;
         };
-        if let Some(ids) = self.assigned_ids(analysis) {
+        if let Some(ids) = self.assigned_ids(analysis, None) {
             query.assigned_ids = ids;
             return plan;
         }
@@ -43,8 +44,12 @@ impl Planner<'_> {
         plan
     }
 
-    /// The assigned ids; `None` if one is an expression.
-    fn assigned_ids(self, analysis: &Analysis<'_>) -> Option<Vec<AssignedId>> {
+    /// The ids that are assigned, directly or through `view`; `None` if one is an expression.
+    pub(in crate::plan) fn assigned_ids(
+        self,
+        analysis: &Analysis<'_>,
+        view: Option<&UpdatableView>,
+    ) -> Option<Vec<AssignedId>> {
         let mut ids = Vec::new();
         let Some(block) = analysis.blocks.first() else {
             return Some(ids);
@@ -53,8 +58,16 @@ impl Planner<'_> {
             return Some(ids);
         };
         let changed = changed_columns(update);
-        for table in self.targets(Some(analysis)) {
-            let Some(id) = untracked_id(&table) else {
+        let targets = view.map_or_else(
+            || self.targets(Some(analysis)),
+            |view| vec![view.table.clone()],
+        );
+        for table in targets {
+            let name = untracked_id(&table).and_then(|id| match view {
+                Some(view) => view.name_of(id),
+                None => Some(id.to_string()),
+            });
+            let Some(id) = name.as_deref() else {
                 continue;
             };
             let is_id = |name: &String| name.is_name(id) && changed.contains(name);
