@@ -132,7 +132,8 @@ area! {
     /// the snapshots of all shards. A read inside a statement that also locks rows starts only its own.
     EarlySnapshot { shard: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This read cannot be consistent across shards, because a routine, a trigger or the subquery of a \
-         locking read starts the snapshot of shard {shard} by itself; run a plain SELECT before that statement";
+         locking read starts the snapshot of shard {shard} by itself; run a plain SELECT before that \
+         statement";
 
     /// A read after a lock waits until the lock's previous holder is visible on every shard, and a session
     /// waits for its own last commit. The limit is `transactions.snapshot_wait_ms`.

@@ -67,7 +67,8 @@ pub async fn check_payments(site: &Site) {
     ];
     let locking_reads = [
         "SELECT (SELECT balance FROM account WHERE id = 2) FROM customer WHERE id = 1 FOR UPDATE",
-        "SELECT (SELECT SUM(balance) FROM account a WHERE a.id > c.id) FROM customer c WHERE id = 1 FOR UPDATE",
+        "SELECT (SELECT SUM(balance) FROM account a WHERE a.id > c.id) FROM customer c \
+         WHERE id = 1 FOR UPDATE",
     ];
     let pairs = locks
         .into_iter()

@@ -69,7 +69,8 @@ async fn outcomes(site: &Site, rule: &str) -> Vec<String> {
             &["UPDATE entry SET amount = 520 WHERE book = 1"],
         )
         .await;
-        if VIEWS[..4].contains(&view) {
+        // The others need a gather of their own, through which only a write can lock.
+        if [VIEWS[0], VIEWS[2], VIEWS[3]].contains(&view) {
             let set = "SET @total = (SELECT SUM(total) FROM seen)";
             run(&mut c, &[set, "INSERT INTO closed VALUES (30, @total)"]).await;
         }
