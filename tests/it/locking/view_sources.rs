@@ -69,9 +69,9 @@ async fn outcomes(site: &Site, rule: &str) -> Vec<String> {
             &["UPDATE entry SET amount = 520 WHERE book = 1"],
         )
         .await;
-        // The others need a gather of their own, through which only a write can lock.
-        if [VIEWS[0], VIEWS[2], VIEWS[3]].contains(&view) {
-            let set = "SET @total = (SELECT SUM(total) FROM seen)";
+        // Only a write can lock through a view that needs a gather of its own.
+        if rule == "single" && VIEWS[..4].contains(&view) {
+            let set = "SET @total = (SELECT SUM(total) FROM seen) + (SELECT COUNT(*) FROM closed)";
             run(&mut c, &[set, "INSERT INTO closed VALUES (30, @total)"]).await;
         }
         for write in WRITES {
