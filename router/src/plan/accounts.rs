@@ -313,7 +313,13 @@ impl AccountPlanner<'_> {
             };
             self.apply(account, action((self.session.verifiers)(secret), now_ms))?;
         }
-        if list.options.contains(&AccountOption::DiscardOldPassword) {
+        let is_emptied = matches!(secret, Some(Secret::Password(password)) if password.is_empty())
+            && self
+                .plan
+                .catalog
+                .user(account)
+                .is_some_and(|user| user.old_password.is_some());
+        if is_emptied || list.options.contains(&AccountOption::DiscardOldPassword) {
             self.apply(account, AccountAction::DiscardOldPassword)?;
         }
         for option in list.options.iter().filter_map(login_option) {

@@ -47,6 +47,12 @@ async fn check_rotation(root: &mut Conn, user: &str, tls: Option<SslOpts>) {
             &["second", "third"][..],
         ),
         ("ALTER USER ? DISCARD OLD PASSWORD", &["second"][..]),
+        (
+            "SET PASSWORD FOR ? = 'third' RETAIN CURRENT PASSWORD",
+            &["second", "third"][..],
+        ),
+        ("ALTER USER ? IDENTIFIED BY ''", &[][..]),
+        ("ALTER USER ? IDENTIFIED BY 'second'", &["second"][..]),
     ] {
         run(root, &[&sql.replace('?', user)]).await;
         assert_eq!(accepted(root, user, tls.clone()).await, expected, "{sql}");
@@ -54,6 +60,9 @@ async fn check_rotation(root: &mut Conn, user: &str, tls: Option<SslOpts>) {
     let mut own = Conn::new(login_beside(root, user, "second")).await.unwrap();
     let retain = "SET PASSWORD = 'third' RETAIN CURRENT PASSWORD";
     assert_eq!(error_of(&mut own, retain).await.0, 1227);
+    // Hashing would fail on the length, so the privileges come first.
+    let other = format!("CREATE USER other IDENTIFIED BY '{}'", "x".repeat(2_000));
+    assert_eq!(error_of(&mut own, &other).await.0, 1227);
     let shown: Vec<String> = own.query("SHOW CREATE USER CURRENT_USER").await.unwrap();
     assert!(
         !shown[0].contains("0x") && !shown[0].contains('*'),

@@ -73,15 +73,31 @@ async fn plan(
     client: &ClientState,
     statement: &AccountStatement,
 ) -> Result<AccountPlan, ExecError> {
+    // Hashing is expensive, so a statement must first pass with placeholders.
+    if statement.secrets().next().is_some() {
+        let placeholder = verifiers(&Secret::Password(String::new())).await?;
+        plan_with(worker, client, statement, &|secret| match secret {
+            Secret::Hash(hash) => Verifiers(vec![hash.clone()]),
+            Secret::Password(_) => placeholder.clone(),
+        })?;
+    }
     let mut hashed = Vec::new();
     for secret in statement.secrets() {
         hashed.push((secret, verifiers(secret).await?));
     }
-    let catalog = worker.catalog();
-    let lookup = |secret: &Secret| {
+    plan_with(worker, client, statement, &|secret| {
         let found = hashed.iter().find(|(known, _)| *known == secret);
         found.map_or(Verifiers(Vec::new()), |(_, verifiers)| verifiers.clone())
-    };
+    })
+}
+
+fn plan_with(
+    worker: &Worker,
+    client: &ClientState,
+    statement: &AccountStatement,
+    verifiers: &dyn Fn(&Secret) -> Verifiers,
+) -> Result<AccountPlan, ExecError> {
+    let catalog = worker.catalog();
     let account_session = AccountSession {
         user: &client.user.account(),
         privileges: &*client.privileges(&catalog)?,
@@ -89,7 +105,7 @@ async fn plan(
         mariadb: worker.flavor.get().mariadb,
         now_ms: meta_client::clock::now_ms(),
         allows_missing_objects: false,
-        verifiers: &lookup,
+        verifiers,
     };
     let mut plan = AccountPlan::new(&catalog);
     plan.add(&account_session, statement)?;
