@@ -45,13 +45,14 @@ impl ProxyStatus {
 
 impl admin::Status for ProxyStatus {
     fn not_ready(&self) -> Vec<String> {
-        // Shard health is ignored: a load balancer would drop every proxy although the other shards can be
-        // served.
+        // One shard that is down must not make a load balancer drop every proxy.
         let registry = &self.proxy.registry;
         if registry.is_shutting_down() {
             vec!["the proxy is shutting down".to_string()]
         } else if registry.is_draining() && !self.is_reshard_worker {
             vec!["the proxy is drained".to_string()]
+        } else if self.cluster.processes.is_cut_off() {
+            vec!["the proxy reaches no shard, while other proxies do".to_string()]
         } else {
             Vec::new()
         }

@@ -18,6 +18,30 @@ groups:
         annotations:
           summary: "Shard {{ $labels.shard }} is unreachable from proxy {{ $labels.instance }}"
           description: "Statements that use this shard fail. Run `shardctl inspect` for the cause."
+      - alert: ShardwrightShardTakesNoWrites
+        expr: min by (shard) (shardwright_instance_ready{role="primary"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} takes no writes from a proxy"
+          description: "Run `shardctl instance list` for the cause and the command."
+      - alert: ShardwrightMetadataQuorumLost
+        expr: shardwright_metadata_quorum == 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "Proxy {{ $labels.instance }} reaches no quorum of metadata nodes"
+          description: "There are no failovers and no schema changes. Run `shardctl inspect` for the nodes."
+      - alert: ShardwrightMetadataNodeDown
+        expr: max(shardwright_metadata_nodes_down) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A metadata node is down"
+          description: "The next failure may end all failovers. Run `shardctl inspect` for the node."
       - alert: ShardwrightShardUnprotected
         expr: max by (shard) (shardwright_instance_acknowledging{role="replica"}) == 0
         for: 1m

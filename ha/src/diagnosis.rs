@@ -16,12 +16,12 @@ pub enum PrimaryDiagnosis {
     Restarted,
     /// It does not respond, but only briefly, or a replica still hears from it.
     Suspect,
-    /// Neither this proxy nor any replica hears from it, it is shutting down, or its disk has stalled.
+    /// Neither this proxy nor any replica hears from it, it is shutting down, or no proxy can commit on it.
     Dead,
 }
 
 /// Diagnoses the primary. Replicas are the witnesses: while one of them receives heartbeats, the primary is
-/// overloaded or cut off from this proxy, and is left alone.
+/// overloaded or cut off from this proxy, and is left alone unless the commits of all proxies fail.
 pub fn diagnose_primary(set: &ReplicaSet<'_>) -> PrimaryDiagnosis {
     let shard = set.shard;
     let primary = set.shard.primary();
@@ -33,30 +33,40 @@ pub fn diagnose_primary(set: &ReplicaSet<'_>) -> PrimaryDiagnosis {
             _ => PrimaryDiagnosis::Restarted,
         };
     }
+    if set.has_failed(primary) && (!seems_alive(set) || set.has_commit_outage()) {
+        PrimaryDiagnosis::Dead
+    } else {
+        PrimaryDiagnosis::Suspect
+    }
+}
+
+/// Returns true if a primary that has failed its probe may still work for others.
+pub(crate) fn seems_alive(set: &ReplicaSet<'_>) -> bool {
+    let primary = set.shard.primary();
     let hears_primary = |(_, status): (_, &ServerStatus)| {
         status.source_if(primary).is_some() && status.receiver() == ReceiverState::Running
     };
     let is_heard = set.reachable_replicas().any(hears_primary);
-    let is_alive = match set.failure(primary) {
+    match set.failure(primary) {
         Some((ProbeFailure::Rejected, _)) => true,
         Some((ProbeFailure::DiskStalled, _)) => false,
+        Some((ProbeFailure::CannotCommit, _)) => set
+            .reported(primary)
+            .is_some_and(|status| !status.is_binlog_closed),
         // MySQL sends heartbeats for seconds into a shutdown. Commits show that only this proxy is refused.
         Some((ProbeFailure::Refused, _)) => is_heard && set.has_recent_commits(),
         _ => is_heard,
-    };
-    if is_alive || !set.has_failed(primary) {
-        PrimaryDiagnosis::Suspect
-    } else {
-        PrimaryDiagnosis::Dead
     }
 }
 
 /// Says what has happened to a dead or restarted primary, to follow its name.
-pub(crate) fn describe_failure(set: &ReplicaSet<'_>) -> &'static str {
+pub(crate) fn describe_failure(set: &ReplicaSet<'_>) -> String {
     match set.failure(set.shard.primary()) {
-        None => "has restarted",
-        Some((ProbeFailure::DiskStalled, _)) => "cannot write to its disk",
-        Some(_) => "is down",
+        None => "has restarted".to_string(),
+        Some((ProbeFailure::DiskStalled, _)) => "cannot write to its disk".to_string(),
+        Some((ProbeFailure::CannotCommit, why)) => format!("takes no commits ({why})"),
+        Some((_, why)) if seems_alive(set) => format!("is out of the proxies' reach ({why})"),
+        Some(_) => "is down".to_string(),
     }
 }
 
@@ -67,7 +77,7 @@ pub enum ProblemKind {
     FailoverBlocked,
     /// The disk of an instance is full or hangs.
     DiskStalled,
-    /// Commits wait for an acknowledgement that no replica gives.
+    /// Commits wait or fail, and a failover would not help.
     CommitsStalled,
     /// No replica acknowledges commits, so there can be no automatic failover.
     ShardUnprotected,
@@ -81,6 +91,8 @@ pub enum ProblemKind {
     ReplicaLagging,
     /// A replica has errant transactions.
     InstanceQuarantined,
+    /// A replica's data may differ from the primary's.
+    InstanceDiverged,
 }
 
 impl ProblemKind {
@@ -96,6 +108,7 @@ impl ProblemKind {
             Self::ReplicationStopped => "ReplicationStopped",
             Self::ReplicaLagging => "ReplicaLagging",
             Self::InstanceQuarantined => "InstanceQuarantined",
+            Self::InstanceDiverged => "InstanceDiverged",
         }
     }
 
@@ -144,7 +157,6 @@ pub fn problems(set: &ReplicaSet<'_>) -> Vec<Problem> {
 }
 
 fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
-    let shard = set.shard;
     let primary = set.shard.primary();
     if let PrimaryDiagnosis::Dead | PrimaryDiagnosis::Restarted = diagnose_primary(set) {
         let state = describe_failure(set);
@@ -155,6 +167,25 @@ fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
         );
         return Some((ProblemKind::FailoverBlocked, text));
     }
+    let interruption = set.commit_interruption().filter(|_| !set.is_starved());
+    if let Some(lasting) =
+        interruption.filter(|found| found.duration >= set.policy.failed_after * 2)
+    {
+        let text = format!(
+            "this proxy has not been able to commit on {0} for {1}: {2}; remove the cause, which shardctl \
+             instance status {0} may show",
+            primary.name,
+            stats::formatting::span(lasting.duration.as_secs()),
+            lasting.why
+        );
+        return Some((ProblemKind::CommitsStalled, text));
+    }
+    protection_problem(set)
+}
+
+fn protection_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
+    let shard = set.shard;
+    let primary = set.shard.primary();
     let is_local = |r: &Instance| r.zone == primary.zone;
     let is_remote = |r: &Instance| !is_local(r) && !set.is_evacuated(r);
     let (kind, text) = if set.is_starved() {
@@ -225,6 +256,33 @@ fn allows_rebuild(set: &ReplicaSet<'_>, replica: &Instance, errant: &GtidSet) ->
         && errant.servers().all(|server| failed.contains(&server))
 }
 
+fn describe_divergence(set: &ReplicaSet<'_>, replica: &Instance, rebuild: &str) -> Option<String> {
+    let (why, may_hold_only_copy) = match &replica.state {
+        InstanceState::Diverged {
+            why,
+            may_hold_only_copy,
+        } => (why.clone(), *may_hold_only_copy),
+        InstanceState::Active if set.shard.is_managed() => (set.divergence(replica)?, false),
+        _ => return None,
+    };
+    let then = format!("run {rebuild} unless that starts by itself");
+    let advice = match set.status(replica) {
+        _ if may_hold_only_copy || set.primary().is_none() => {
+            "keep the server: it may hold the only copy of acknowledged commits".to_string()
+        }
+        None => format!("start its server, then {then}"),
+        Some(status) if status.is_binlog_closed => format!("restart its server, then {then}"),
+        Some(status) => match status.lossy_settings.first() {
+            Some(name) => format!("remove {name}, then {then}"),
+            None => then,
+        },
+    };
+    Some(format!(
+        "it cannot become the primary of shard {}, because {why}; {advice}",
+        set.shard.name
+    ))
+}
+
 fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemKind, String)> {
     let rebuild = format!("shardctl instance rebuild {}", replica.name);
     if let InstanceState::Quarantined { errant } = &replica.state {
@@ -232,10 +290,16 @@ fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemK
         let advice = if known.is_some_and(|errant| allows_rebuild(set, replica, &errant)) {
             "it is rebuilt once they are saved: if this lasts, see shardctl audit".to_string()
         } else {
-            format!("copy them from its binlog if you need them, then run {rebuild}")
+            format!(
+                "they may be acknowledged commits: keep the server until you have recovered them from its \
+                 binlog, and only then run {rebuild}"
+            )
         };
         let text = format!("it has transactions that the primary lacks ({errant}); {advice}");
         return Some((ProblemKind::InstanceQuarantined, text));
+    }
+    if let Some(text) = describe_divergence(set, replica, &rebuild) {
+        return Some((ProblemKind::InstanceDiverged, text));
     }
     if !replica.is_active() || !set.has_failed(replica) {
         return None;

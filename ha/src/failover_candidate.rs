@@ -1,5 +1,6 @@
 //! Selects the instance that a failover promotes, and decides whether promoting it is safe. No I/O.
 
+use crate::diagnosis::seems_alive;
 use crate::observation::{ProbeFailure, ReplicaSet, ServerStatus};
 use catalog::replication::FailoverMode;
 use catalog::{Instance, InstanceId};
@@ -33,6 +34,15 @@ pub fn risk_of_loss(set: &ReplicaSet<'_>) -> Option<String> {
     }
     if set.primary().is_some() {
         return None;
+    }
+    if set.was_binlog_reset() {
+        return Some("its binlog was reset, so the replicas may have skipped commits".to_string());
+    }
+    if set.has_unrecorded_gap() {
+        return Some(
+            "the catalog cannot record that yet, and older proxies acknowledge unlogged commits"
+                .to_string(),
+        );
     }
     if acknowledgers.clone().next().is_none() {
         return Some("no replica was acknowledging its commits".to_string());
@@ -81,10 +91,11 @@ pub(crate) fn select_candidate<'a>(
     let eligible = all
         .iter()
         .filter(|(i, _)| set.status(i).is_some())
-        .filter(|(i, s)| i.is_active() && has_all(s) && s.can_apply_received());
+        .filter(|(i, s)| set.is_trusted(i) && has_all(s) && s.can_apply_received());
     let best = eligible.min_by_key(|(i, status)| {
         let place = (
             i.id != primary.id,
+            set.shares_commit_outage(i),
             set.is_evacuated(i),
             i.zone != primary.zone,
         );
@@ -122,6 +133,10 @@ pub fn failover_obstacle(set: &ReplicaSet<'_>) -> Option<String> {
     match candidate {
         Err(why) => Some(format!("{why}; see shardctl instance list")),
         Ok(candidate) if candidate.id == set.shard.primary().id => None,
+        Ok(candidate) if seems_alive(set) && set.shares_commit_outage(candidate) => Some(format!(
+            "not all proxies reach {} either; check the network, or run shardctl shard failover {name}",
+            candidate.name
+        )),
         Ok(_) if state.failover != FailoverMode::Auto => Some(format!(
             "automatic failover is off; run shardctl shard failover {name}"
         )),

@@ -5,6 +5,7 @@
 
 mod acknowledgers;
 mod action;
+mod divergence;
 mod primary_change;
 mod rebuild;
 mod repair;
@@ -13,7 +14,7 @@ pub use action::{NextStep, ServerAction};
 
 use crate::diagnosis::{PrimaryDiagnosis, describe_failure, diagnose_primary};
 use crate::failover_candidate::failover_obstacle;
-use crate::observation::ReplicaSet;
+use crate::observation::{ReceiverState, ReplicaSet, StrandedCommits};
 use catalog::InstanceId;
 use catalog::replication::{LeaderStep, PrimaryChangePhase};
 use shard::{GtidSet, TermMarker};
@@ -70,6 +71,18 @@ fn assert_invariants(shard: &catalog::Shard, step: &NextStep) {
     }
 }
 
+/// Returns true if commits would wait for ever for a replica that they keep from logging in.
+fn is_deadlocked(set: &ReplicaSet<'_>) -> bool {
+    let mut replicas = set.reachable_replicas();
+    set.policy.waits_for_replica
+        && set
+            .primary()
+            .is_some_and(|primary| primary.stranded == StrandedCommits::BlockingLogins)
+        && replicas.any(|(replica, status)| {
+            replica.is_active() && status.receiver() != ReceiverState::Running
+        })
+}
+
 /// What the failover leader remembers about one shard. A new leader starts with the default.
 #[derive(Debug, Default)]
 pub struct FailoverMachine {
@@ -86,10 +99,14 @@ pub struct FailoverMachine {
     resets: BTreeMap<InstanceId, u32>,
     /// Replicas that were rebuilt for such damage, and have not replicated since.
     rebuilt: BTreeSet<InstanceId>,
+    /// Replicas that have applied no heartbeat since their last rebuild. Another one would not help.
+    unproven: BTreeSet<InstanceId>,
     /// For each quarantined replica: its position when its errant transactions were saved.
     saved: BTreeMap<InstanceId, GtidSet>,
     /// Until when no optional step is tried.
     refused_until: Duration,
+    /// The same for findings of divergence, which no other refusal may delay.
+    divergence_refused_until: Duration,
     /// When the candidate of a switchover last applied a transaction.
     candidate_moved_at: Duration,
 }
@@ -111,6 +128,10 @@ impl FailoverMachine {
             self.retries.clear();
         }
         self.follow_damage(set);
+        self.follow_rebuilds(set);
+        if let Some(step) = self.next_divergence(set) {
+            return step;
+        }
         let step = match change {
             Some(change) => self.change_primary(set, change),
             None if shard.is_managed() => self.maintain(set),
@@ -143,8 +164,12 @@ impl FailoverMachine {
     }
 
     /// Records that an [optional](LeaderStep::is_optional) step was refused at time `now`.
-    pub fn record_refusal(&mut self, now: Duration) {
-        self.refused_until = now + REFUSAL_PAUSE;
+    pub fn record_refusal(&mut self, step: &LeaderStep, now: Duration) {
+        if step.is_about_divergence() {
+            self.divergence_refused_until = now + RETRY_MAX;
+        } else {
+            self.refused_until = now + REFUSAL_PAUSE;
+        }
     }
 
     /// Returns true if the action has not been run recently, so that it deserves an audit record.
@@ -199,6 +224,12 @@ impl FailoverMachine {
         }
         if !shard.replication.is_marked {
             return NextStep::Record(LeaderStep::Marked, String::new());
+        }
+        if is_deadlocked(set) {
+            // That releases the commits without their clients. The primary is then activated again.
+            // Without SUPER this hangs too, and the primary counts as dead.
+            let demote = ServerAction::Demote(TermMarker::Demoted(shard.term));
+            return NextStep::Run(vec![(shard.primary().id, demote)]);
         }
         let wanted = acknowledgers::wanted(set);
         let record = self.next_membership(set);

@@ -3,6 +3,7 @@
 
 mod drain;
 mod errant_binlog;
+mod heartbeat;
 mod leadership;
 mod link;
 mod shard_monitor;
@@ -84,11 +85,15 @@ impl Monitor {
             for (id, task) in tasks.iter().filter(|(id, _)| !has_replicas(id)) {
                 task.abort();
                 self.topology.publish(*id, None);
+                self.topology.heartbeats.remove(*id);
             }
             tasks.retain(|id, _| has_replicas(id));
             for id in catalog.shard_ids().into_iter().filter(has_replicas) {
                 let monitor = self.clone();
-                let run = async move || ShardMonitor::new(monitor.clone(), id).run().await;
+                let run = async move || {
+                    let probing = ShardMonitor::new(monitor.clone(), id).run();
+                    tokio::join!(probing, heartbeat::run(&monitor, id));
+                };
                 let start = || supervisor::spawn_local("replication_monitor", run);
                 tasks.entry(id).or_insert_with(start);
             }

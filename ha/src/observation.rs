@@ -1,9 +1,12 @@
 //! What probes have found out about the instances of one shard, and the facts that follow. No I/O.
 
 mod disk_stall;
+mod heartbeats;
 mod primary_history;
 
 pub use disk_stall::{BusyReceiver, SlowCommit};
+pub use heartbeats::{CommitInterruption, HeartbeatReport};
+pub use peers::call::CommitOutage;
 
 use catalog::{Catalog, Instance, InstanceId, Shard};
 use disk_stall::StallDetector;
@@ -113,6 +116,18 @@ pub struct SourceStatus {
     pub error: String,
 }
 
+/// The commits that wait for an acknowledgement while no replica is connected. Heartbeats do not count.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum StrandedCommits {
+    /// There are none.
+    #[default]
+    None,
+    /// A shutdown would report them as done.
+    OfClients,
+    /// One is an account change on MySQL, which keeps every replica from logging in.
+    BlockingLogins,
+}
+
 /// The result of a successful probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServerStatus {
@@ -134,6 +149,12 @@ pub struct ServerStatus {
     pub ack_clients: u64,
     /// Number of commits that wait for an acknowledgement.
     pub waiting_commits: u64,
+    /// Those of them that no replica can acknowledge.
+    pub stranded: StrandedCommits,
+    /// True if the server commits without logging.
+    pub is_binlog_closed: bool,
+    /// The settings with which the server, as a replica, skips or alters transactions.
+    pub lossy_settings: BTreeSet<String>,
     /// Number of commits acknowledged so far.
     pub acknowledged_commits: u64,
     /// True if the server acknowledges what it receives, or would after reconnecting.
@@ -161,6 +182,8 @@ pub enum ProbeFailure {
     Rejected,
     /// The server responds, but its disk is full or hangs.
     DiskStalled,
+    /// The primary responds, but takes no commit from any proxy, or logs none.
+    CannotCommit,
 }
 
 /// The result of probing one instance; a failure has a message.
@@ -185,14 +208,22 @@ pub struct Observations {
     /// The term, if its primary was last seen with commits that waited while no replica was connected.
     stranded_term: Option<u16>,
     detectors: BTreeMap<InstanceId, StallDetector>,
-    /// What the instances with a stalled disk have reported. In `latest` they count as failed.
+    /// What the instances that respond but cannot write have reported. In `latest` they count as failed.
     stalled: BTreeMap<InstanceId, ServerStatus>,
     primary_history: Option<PrimaryHistory>,
     /// When a replica was last seen to receive a transaction.
     last_received_at: Duration,
+    heartbeats: HeartbeatReport,
 }
 
 impl Observations {
+    /// Records the state of the heartbeats. It must not be newer than the next round of probes.
+    pub fn record_heartbeats(&mut self, shard: &Shard, report: HeartbeatReport) {
+        self.heartbeats = Some(report)
+            .filter(|report| report.term == shard.term)
+            .unwrap_or_default();
+    }
+
     /// Records a round of probes that began at `now`.
     pub fn record(
         &mut self,
@@ -218,15 +249,17 @@ impl Observations {
             self.previous.clear();
         }
         self.primary_history
-            .take_if(|history| history.term != shard.term);
+            .take_if(|history| !history.is_of(shard));
         if let Some(Ok(primary)) = self.latest.get(&shard.primary().id) {
-            let is_stranded = primary.waiting_commits > 0 && primary.ack_clients == 0;
+            // Behind a blocked account change, all commits are so old that the proxies hold their OK.
+            let is_stranded = primary.stranded == StrandedCommits::OfClients;
             self.stranded_term = is_stranded.then_some(shard.term);
             if primary.marker == TermMarker::Primary(shard.term) {
                 let history = self.primary_history.get_or_insert_default();
-                history.record(shard.term, primary, now);
+                history.record(shard, primary, now);
             }
         }
+        self.detect_failed_commits(shard, policy);
         let is_unhealthy = |i: &&Instance| match self.latest.get(&i.id) {
             Some(Ok(status)) => {
                 i.id != shard.primary().id && !status.replicates_from(shard.primary())
@@ -253,6 +286,29 @@ impl Observations {
                 *probe = Err((ProbeFailure::DiskStalled, why));
             }
         }
+    }
+
+    /// Turns the latest probe of a primary whose commits fail or are not logged into a failure.
+    fn detect_failed_commits(&mut self, shard: &Shard, policy: &FailoverPolicy) {
+        let id = shard.primary().id;
+        let Some(Ok(status)) = self
+            .latest
+            .get_mut(&id)
+            .filter(|_| shard.replication.is_marked)
+        else {
+            return;
+        };
+        // Otherwise a repair is due, which only a working primary gets.
+        let is_active = status.marker == TermMarker::Primary(shard.term) && status.is_writable;
+        let has_outage = is_active && self.heartbeats.outage_of(policy.failed_after).is_some();
+        let why = match &self.heartbeats.interruption {
+            _ if status.is_binlog_closed => "its binlog is closed until it restarts".to_string(),
+            Some(interruption) if has_outage => interruption.why.clone(),
+            _ => return,
+        };
+        self.stalled.insert(id, std::mem::take(status));
+        self.latest
+            .insert(id, Err((ProbeFailure::CannotCommit, why)));
     }
 
     /// Notes a change, so that the next round is not compared with one from before it.
@@ -350,7 +406,7 @@ impl<'a> ReplicaSet<'a> {
         self.seen.latest.get(&instance.id)?.as_ref().ok()
     }
 
-    /// Like [`Self::status`], and also for an instance whose disk has stalled.
+    /// Like [`Self::status`], and also for an instance that cannot write.
     pub fn reported(&self, instance: &Instance) -> Option<&'a ServerStatus> {
         self.status(instance)
             .or(self.seen.stalled.get(&instance.id))
@@ -365,6 +421,19 @@ impl<'a> ReplicaSet<'a> {
     /// Returns what this proxy has seen of the primary while it worked in this term.
     pub(crate) fn primary_history(&self) -> Option<&'a PrimaryHistory> {
         self.seen.primary_history.as_ref()
+    }
+
+    /// Returns true if the primary reuses GTIDs, so that replicas acknowledge commits and then skip them.
+    pub(crate) fn was_binlog_reset(&self) -> bool {
+        self.primary_history()
+            .is_some_and(|history| history.was_reset)
+    }
+
+    /// Returns true if the primary may have changes that it has not logged, and the catalog does not say so.
+    pub(crate) fn has_unrecorded_gap(&self) -> bool {
+        let primary = self.reported(self.shard.primary());
+        primary.is_some_and(|status| status.is_binlog_closed)
+            && !self.shard.replication.has_binlog_gap
     }
 
     /// Returns true if an instance is at most about a second behind the primary.
@@ -405,7 +474,9 @@ impl<'a> ReplicaSet<'a> {
     pub fn has_failed(&self, instance: &Instance) -> bool {
         let limit = match self.failure(instance) {
             Some((ProbeFailure::Refused, _)) => self.policy.refused_after(),
-            Some((ProbeFailure::DiskStalled, _)) if self.reported(instance).is_some() => {
+            Some((ProbeFailure::DiskStalled | ProbeFailure::CannotCommit, _))
+                if self.reported(instance).is_some() =>
+            {
                 return true;
             }
             _ => self.policy.failed_after,

@@ -1,12 +1,15 @@
 //! The management connection to one instance, in the dialects of MariaDB and MySQL.
 
 mod actions;
+mod events;
 mod liveness;
+mod lossy_settings;
 mod process_list;
 mod status;
 
 pub(crate) use actions::ReplicationLogin;
 pub(crate) use liveness::Liveness;
+pub use lossy_settings::lossy_settings;
 
 use crate::observation::{ProbeFailure, SourceStatus};
 use errors::number::{ER_NO_SUCH_THREAD, ER_SERVER_SHUTDOWN};

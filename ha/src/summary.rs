@@ -1,6 +1,7 @@
 //! The state of an instance as operators see it, in SQL, the admin API and metrics.
 
-use crate::observation::{ServerStatus, SourceStatus};
+use crate::ProblemKind;
+use crate::observation::{ProbeFailure, ServerStatus, SourceStatus};
 use crate::topology::Topology;
 use catalog::{Catalog, Instance, Role, Shard};
 use shard::{HealthStatus, ShardDirectory, TermMarker};
@@ -61,26 +62,29 @@ impl Topology {
         }
         let report = self.report(shard.id);
         let seen = report.as_ref().and_then(|r| r.instances.get(&instance.id));
-        let blocked = report.as_ref().and_then(|r| r.blocked_failover());
-        let blocked = blocked.filter(|_| instance.role == Role::Primary);
         let mut problems = report.iter().flat_map(|r| &r.problems);
+        let stops_writes = [ProblemKind::FailoverBlocked, ProblemKind::CommitsStalled];
+        let blocked = problems
+            .clone()
+            .find(|p| instance.role == Role::Primary && stops_writes.contains(&p.kind));
         let problem = problems.find(|p| p.instance == Some(instance.id));
         let mut summary = match seen.map(|seen| (&seen.probe, seen.lag)) {
             None => InstanceSummary::default(),
-            Some((Err((_, why)), _)) => InstanceSummary {
+            Some((Err((failure, why)), _)) => InstanceSummary {
+                is_reachable: *failure == ProbeFailure::CannotCommit,
                 error: why.clone(),
                 ..InstanceSummary::default()
             },
             Some((Ok(status), _)) if instance.role == Role::Primary => {
-                of_primary(shard, status, is_serving)
+                of_primary(shard, status, is_serving && blocked.is_none())
             }
             Some((Ok(status), lag)) => InstanceSummary {
                 lag,
                 ..of_replica(catalog, shard, instance, status)
             },
         };
-        if let Some(text) = blocked.or(problem.map(|p| &p.text)) {
-            summary.error.clone_from(text);
+        if let Some(problem) = blocked.or(problem) {
+            summary.error.clone_from(&problem.text);
         }
         summary
     }

@@ -1,5 +1,9 @@
 //! The latest state of all replica sets, as this process has observed it. Readable from any thread.
 
+mod heartbeats;
+
+pub use heartbeats::HeartbeatBoard;
+
 use crate::diagnosis::{Problem, ProblemKind};
 use crate::observation::{Probe, ReplicaSet};
 use crate::throttle::ThrottleLevel;
@@ -86,6 +90,8 @@ impl ShardReport {
 /// The reports of all shards that have replicas.
 #[derive(Debug, Default)]
 pub struct Topology {
+    /// This proxy's heartbeats.
+    pub heartbeats: HeartbeatBoard,
     reports: RwLock<BTreeMap<ShardId, Arc<ShardReport>>>,
     version: AtomicU64,
     demand: Mutex<Demand>,
@@ -185,7 +191,8 @@ impl PositionHistory {
             let failure = set.failure(instance).cloned().map(Err);
             let probe = set.status(instance).cloned().map(Ok).or(failure)?;
             let is_replica = instance.id != set.shard.primary().id && instance.is_active();
-            let is_clean = set.errant(instance).is_none_or(|errant| errant.is_empty());
+            let is_clean = set.errant(instance).is_none_or(|errant| errant.is_empty())
+                && (set.is_trusted(instance) || !set.shard.is_managed());
             let status = probe.as_ref().ok().filter(|_| is_replica && is_clean);
             let progress = status.map(|status| self.progress(&status.executed, point.at));
             let (applied, lag) = progress.unwrap_or_default();

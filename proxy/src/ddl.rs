@@ -4,6 +4,7 @@ pub(crate) mod admin;
 mod alter;
 mod database;
 pub(crate) mod dispatch;
+mod enabled_events;
 mod global_index;
 pub(crate) mod job;
 pub(crate) mod lock;

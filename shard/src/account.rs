@@ -48,6 +48,16 @@ pub struct ManagementConn {
     with_tls: bool,
 }
 
+/// Returns true for a statement that changes accounts or privileges.
+pub fn changes_accounts(statement: &str) -> bool {
+    let mut words = statement.split_whitespace().map(str::to_ascii_uppercase);
+    matches!(words.next().as_deref(), Some("GRANT" | "REVOKE"))
+        || matches!(
+            words.next().as_deref(),
+            Some("USER" | "ROLE" | "PASSWORD" | "DEFAULT")
+        )
+}
+
 impl ManagementConn {
     /// Connects and logs in with the management account.
     pub async fn connect(login: &Login) -> Result<Self, ShardError> {

@@ -11,6 +11,7 @@ pub(crate) mod disk;
 pub mod engine;
 pub mod found_rows;
 pub mod globals;
+pub(crate) mod heartbeat;
 pub mod insert_id;
 mod key_sample;
 pub mod kill;

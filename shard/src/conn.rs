@@ -1,6 +1,7 @@
 //! A server connection used by one caller at a time: its send queue, pending responses and session state.
 
 mod acknowledgement;
+mod binlog_evidence;
 mod class;
 mod liveness;
 mod prefix;
@@ -80,6 +81,7 @@ pub struct ServerConn {
     requested_at: Instant,
     /// The priority of the next confirmation of a commit.
     confirmation_priority: Priority,
+    binlog_evidence: binlog_evidence::BinlogEvidence,
     /// True while the server's multi-statement option is on.
     multi_statements: bool,
     /// True while SET timestamp is in effect.
@@ -260,6 +262,7 @@ impl ServerConn {
             due: PendingPrefixes::default(),
             response_seq: 1,
             confirmation_priority: Priority::Normal,
+            binlog_evidence: Default::default(),
             requested_at: Instant::now(),
             multi_statements: logged_in.capabilities & wire::caps::CLIENT_MULTI_STATEMENTS != 0,
             clock_is_set: false,
@@ -475,6 +478,7 @@ impl ServerConn {
     /// Records whether a response reports a session state change; `state` is its session tracking data. The
     /// flag alone may refer only to the database or, on MySQL, the transaction.
     pub fn note_changes(&mut self, status: u16, state: &[u8]) {
+        self.note_gtid(status, state);
         let runs_no_code = std::mem::take(&mut self.runs_no_code);
         let leaves_session = std::mem::take(&mut self.leaves_session);
         if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 && !leaves_session {

@@ -81,6 +81,12 @@ impl ShardLookup {
 }
 
 impl ShardDirectory {
+    /// Returns the number of shards that have passed their last health check.
+    pub fn count_up(&self) -> usize {
+        let is_up = |handle: &&ShardHandle| handle.health.status() == crate::HealthStatus::Up;
+        self.all().values().filter(is_up).count()
+    }
+
     /// Returns a lookup that follows this directory.
     pub fn lookup(&self) -> ShardLookup {
         ShardLookup(Arc::downgrade(&self.shards))

@@ -46,6 +46,7 @@ pub use binlog::{BinlogPosition, BinlogStream, ResumePoint};
 pub use call_timing::{CallStep, ShardCall, ShardCalls};
 pub use commands::disk::DiskSpace;
 pub use commands::engine::EngineCommand;
+pub use commands::heartbeat::{Heartbeat, HeartbeatState};
 pub use commands::kill::kill_query;
 pub use commands::temporary_tables::LACKS_PRIMARY_KEY;
 pub use commands::transaction::{Begin, NextTransaction, TransactionEnd};

@@ -37,10 +37,10 @@ const LOGIN_PACKET_MAX: usize = 1 << 20;
 const COLLATION: u16 = 45;
 /// Sets the character set that `settings::Settings` assumes for a fresh connection.
 const SET_NAMES: &str = "SET NAMES utf8mb4";
-/// Lists every settable session variable. Tracking '*' would include variables that the server changes
-/// itself, such as the GTID of each commit.
+/// Lists every settable session variable, and the GTID of each commit. Tracking '*' would include other
+/// variables that the server changes itself.
 const ALL_VARIABLES: &str = "(SELECT GROUP_CONCAT(VARIABLE_NAME) FROM information_schema.SYSTEM_VARIABLES \
-     WHERE VARIABLE_SCOPE <> 'GLOBAL' AND READ_ONLY = 'NO' \
+     WHERE VARIABLE_SCOPE <> 'GLOBAL' AND (READ_ONLY = 'NO' OR VARIABLE_NAME = 'LAST_GTID') \
      AND VARIABLE_NAME NOT IN ('IDENTITY', 'LAST_INSERT_ID') AND VARIABLE_NAME NOT LIKE 'SESSION\\_TRACK%')";
 /// Variables tracked by name on MySQL, where '*' would include a per-statement id. Changes to others are
 /// reported without a name.

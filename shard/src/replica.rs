@@ -20,14 +20,7 @@ impl ReplicaHandles {
     /// Returns a handle for a replica of `primary`. Its health checks run until the primary's term ends or
     /// the last handle is dropped.
     pub fn get(&self, primary: &ShardHandle, replica: &Instance) -> ShardHandle {
-        let mut login = Login {
-            shard: replica.name.as_str().into(),
-            host: replica.host.as_str().into(),
-            port: replica.port,
-            term: primary.login.term.for_replica(),
-            ..primary.login.clone()
-        };
-        login.timeouts.connect = login.timeouts.connect.min(RESPONSE_TIMEOUT);
+        let login = primary.login.for_replica(replica);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, (login, health)| health.strong_count() > 0 && !login.term.has_ended());
         let known = all.get(&replica.id).filter(|(l, _)| is_same(l, &login));
@@ -47,6 +40,21 @@ impl ReplicaHandles {
             manager: None,
             health,
         }
+    }
+}
+
+impl Login {
+    /// Returns this login to a primary for one of its replicas.
+    pub fn for_replica(&self, replica: &Instance) -> Self {
+        let mut login = Self {
+            shard: replica.name.as_str().into(),
+            host: replica.host.as_str().into(),
+            port: replica.port,
+            term: self.term.for_replica(),
+            ..self.clone()
+        };
+        login.timeouts.connect = login.timeouts.connect.min(RESPONSE_TIMEOUT);
+        login
     }
 }
 

@@ -213,6 +213,7 @@ impl RowStream {
                 RowEvent::Ok(ok) => {
                     conn.note_status(Expect::Result, ok.status);
                     conn.note_changes(ok.status, &ok.session_state);
+                    conn.note_internal_ok(&ok);
                     StreamEnd::Ok(ok)
                 }
                 RowEvent::Err(mut err) => {

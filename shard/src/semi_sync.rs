@@ -8,6 +8,8 @@
 //! something wrong, is held until the next check. Any other OK costs no request.
 //!
 //! Polling pauses when no OK has relied on it for a while. The next OK is then held too.
+//!
+//! An OK that lacks its GTID is held until a check has also found the binlog open.
 
 use crate::commands::xa::BARRIER_WRITE;
 use crate::conn::{ConnClass, ServerConn};
@@ -16,6 +18,7 @@ use crate::health::InstanceHealth;
 use crate::login::Login;
 use crate::primary_term::{PrimaryTerm, REPLACED};
 use crate::priority::Priority;
+use errors::number::ER_NO_BINARY_LOGGING;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -41,6 +44,10 @@ const INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// How often one check writes before it gives up on a server that acknowledges nothing.
 const BARRIERS_MAX: u32 = 3;
 
+/// Fails on a MariaDB server whose binlog is closed, although `log_bin` is still on. SHOW MASTER STATUS would
+/// wait behind stalled commits.
+pub const BINLOG_CHECK: &str = "DO BINLOG_GTID_POS('none', 4)";
+
 /// What the checks of one term share with its connections.
 #[derive(Debug, Default)]
 pub(crate) struct SemiSyncState {
@@ -55,6 +62,8 @@ pub(crate) struct SemiSyncState {
     /// The arrival of the latest response that has asked for a check.
     wanted_after: watch::Sender<Option<Instant>>,
     last_check: watch::Sender<Option<Check>>,
+    /// Each response that needs a check of the binlog holds a clone.
+    binlog_questions: Arc<()>,
 }
 
 /// Whether a replica has all commits that were reported before `began`, or else why that is not known.
@@ -78,6 +87,15 @@ impl SemiSyncState {
             self.is_relied_on.store(true, Ordering::Relaxed);
         }
         has_doubt
+    }
+
+    /// Makes the checks include the binlog, until the result is dropped.
+    pub(crate) fn question_binlog(&self) -> Arc<()> {
+        self.binlog_questions.clone()
+    }
+
+    fn is_binlog_questioned(&self) -> bool {
+        Arc::strong_count(&self.binlog_questions) > 1
     }
 
     /// Returns the verdict of a check that begins after this call. The caller bounds the wait.
@@ -145,7 +163,12 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         let verdict = checker.check().await.map_err(|error| {
             // The error may name the management account, which clients must not see.
             tracing::debug!(shard = %login.shard, %error, "cannot check semi-sync");
-            "the primary is shutting down, being replaced or unreachable"
+            match error {
+                ShardError::Server { err, .. } if err.code == ER_NO_BINARY_LOGGING => {
+                    "the primary has closed its binlog"
+                }
+                _ => "the primary is shutting down, being replaced or unreachable",
+            }
         });
         durations.rotate_right(1);
         durations[0] = began.elapsed();
@@ -237,7 +260,7 @@ impl Checker<'_> {
         match ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await {
             Ok(conn) => self.check_over(conn).await,
             // A server that is shutting down does not listen.
-            Err(error) if error.is_exhaustion() => Ok(()),
+            Err(error) if error.is_exhaustion() && !state.is_binlog_questioned() => Ok(()),
             Err(error) => Err(error),
         }
     }
@@ -246,6 +269,9 @@ impl Checker<'_> {
     async fn check_over(&mut self, mut conn: ServerConn) -> Result<(), ShardError> {
         let login = self.login;
         let state = login.term.semi_sync();
+        if state.is_binlog_questioned() {
+            conn.run_internal(BINLOG_CHECK).await?;
+        }
         for _ in 0..BARRIERS_MAX {
             let status = SemiSyncStatus::read(&mut conn).await?;
             let is_covered = self.covered.is_none_or(|n| n == status.unacknowledged);

@@ -346,6 +346,7 @@ async fn serve(
     start_replication_monitor(&proxy.shared, &cluster, &config.alerts)?;
     supervisor::spawn_local("shard_directory", async move || watcher.run().await);
     alerts::start(cluster.clone(), config.alerts);
+    control::process_health::start(cluster.clone());
     let sample_rate = &proxy.shared.statistics.slow.samples_per_second_max;
     control::instance_status::start(cluster.clone(), sample_rate.clone());
     accounts::start(cluster.clone(), service.clone(), own);
@@ -418,6 +419,7 @@ fn cluster(
             is_reshard_worker,
         }),
         alerts: Default::default(),
+        processes: Default::default(),
         status: Default::default(),
         schema_drift: Default::default(),
         incarnation: proxy.incarnation.clone(),

@@ -14,6 +14,7 @@ pub mod lost_locks;
 pub mod overload;
 pub mod partitions;
 mod polling_proxy;
+mod process_health;
 mod provisioning;
 mod replica_reads;
 pub mod replication_tls;

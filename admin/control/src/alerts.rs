@@ -6,6 +6,7 @@ mod config;
 mod disk_watch;
 mod evaluator;
 mod inspections;
+mod instance_checks;
 mod outbox;
 mod receivers;
 

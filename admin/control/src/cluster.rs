@@ -55,6 +55,8 @@ pub struct Cluster {
     pub incarnation: jobs::IncarnationSource,
     /// Firing alerts and their history.
     pub alerts: Alerts,
+    /// The health of the metadata nodes and of this proxy.
+    pub processes: crate::process_health::ProcessHealth,
     /// The recent status of primaries and replicas.
     pub status: crate::StatusBoard,
     /// The recent status of the change stream; `None` while it is off.

@@ -22,6 +22,8 @@ pub struct ClusterGauges {
     tables: Number,
     jobs: Number,
     drift: Number,
+    quorum: Number,
+    failed_nodes: Number,
     /// One series per shard in the catalog.
     shard_up: Family<[(&'static str, String); 1], Number>,
     shard_term: Family<[(&'static str, String); 1], Number>,
@@ -34,6 +36,7 @@ pub struct ClusterGauges {
 #[derive(Debug, Default)]
 struct InstanceGauges {
     up: Family<InstanceLabels, Number>,
+    ready: Family<InstanceLabels, Number>,
     acknowledging: Family<InstanceLabels, Number>,
     lag: Family<InstanceLabels, Gauge<f64, AtomicU64>>,
     measures: [Family<InstanceLabels, Gauge<f64, AtomicU64>>; MEASURES.len()],
@@ -47,6 +50,8 @@ impl InstanceGauges {
             "1 if the instance responds, else 0",
             this.up.clone(),
         );
+        let help = "1 if a primary takes writes, or a replica could replace it, else 0";
+        registry.register("instance_ready", help, this.ready.clone());
         let help = "1 if the instance is a replica that acknowledges commits, else 0";
         registry.register("instance_acknowledging", help, this.acknowledging.clone());
         let help = "How far the instance is behind its primary; absent if unknown";
@@ -63,6 +68,7 @@ impl InstanceGauges {
 
     fn sample(&self, cluster: &Cluster) {
         self.up.clear();
+        self.ready.clear();
         self.acknowledging.clear();
         self.lag.clear();
         self.measures.iter().for_each(Family::clear);
@@ -80,6 +86,7 @@ impl InstanceGauges {
                 ("role", view.role),
                 ("zone", view.zone),
             ];
+            self.ready.get_or_create(&labels).set(u64::from(view.ready));
             self.up
                 .get_or_create(&labels)
                 .set(u64::from(view.reachable));
@@ -153,6 +160,14 @@ impl Default for ClusterGauges {
             "schema_drift",
             "Differences between the shards' tables and the catalog found by the last drift check",
         );
+        let quorum = gauge(
+            "metadata_quorum",
+            "0 if the proxy reaches no quorum of metadata nodes, else 1",
+        );
+        let failed_nodes = gauge(
+            "metadata_nodes_down",
+            "Voting metadata nodes that are down or cut off",
+        );
         let shard_up = Family::default();
         let help = "1 if the last health check of the shard succeeded, else 0";
         registry.register("shard_up", help, shard_up.clone());
@@ -167,6 +182,8 @@ impl Default for ClusterGauges {
             tables,
             jobs,
             drift,
+            quorum,
+            failed_nodes,
             shard_up,
             registry,
         }
@@ -181,6 +198,13 @@ impl ClusterGauges {
         self.tables.set(catalog.tables.len() as u64);
         self.jobs.set(catalog.jobs.len() as u64);
         self.drift.set(cluster.schema_drift.load(Ordering::Relaxed));
+        self.quorum
+            .set(u64::from(!cluster.processes.lacks_quorum()));
+        let failed_nodes = cluster
+            .processes
+            .nodes()
+            .map_or(0, |nodes| nodes.failed.len());
+        self.failed_nodes.set(failed_nodes as u64);
         // Drop the series of removed shards.
         self.shard_up.clear();
         for (name, handle) in cluster.shards.all().iter() {

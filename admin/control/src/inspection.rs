@@ -31,7 +31,11 @@ fn is_behind(p: &ProxyView, epoch: u64) -> bool {
 
 pub(crate) async fn inspect(cluster: &Cluster) -> Report {
     let mut out = Vec::new();
-    shards(cluster, &mut out).await;
+    tokio::join!(
+        shards(cluster, &mut out),
+        crate::process_health::check_nodes(cluster)
+    );
+    out.extend(cluster.processes.findings());
     // Concurrently, because each may use up its time limit.
     let (mode, orphans, misplaced, disks) = tokio::join!(
         crate::transaction_mode::inspect(cluster),
@@ -46,8 +50,25 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
         out.extend(crate::stream_checks::inspect(cluster).await);
     }
     out.extend(certificates::inspect_proxies(cluster).await);
+    if !cluster.processes.lacks_quorum() {
+        registered_processes(cluster, &mut out).await;
+    }
+    out.extend(crate::responsiveness::overload(cluster));
+    out.extend(crate::responsiveness::lost_proxies(cluster));
+    let run = InspectionRun {
+        at_ms: meta_client::clock::now_ms(),
+        who: None,
+        report: Report::new(out),
+        audit_error: None,
+    };
+    cluster.proxies.publish_inspection(&run);
+    run.report
+}
+
+/// Checks the nodes, proxies and jobs that the metadata service lists.
+async fn registered_processes(cluster: &Cluster, out: &mut Vec<Finding>) {
     match cluster.meta.cluster().await {
-        Ok(view) => nodes(&view, &mut out),
+        Ok(view) => nodes(&view, out),
         Err(e) => {
             let advice =
                 "queries and DML continue; schema changes wait until a majority of nodes is back";
@@ -66,20 +87,10 @@ pub(crate) async fn inspect(cluster: &Cluster) -> Report {
             // The proxy may have the latest epoch without having reported it yet.
             list = cluster.meta.proxies().await.unwrap_or(list);
         }
-        proxies(&list, epoch, &mut out);
-        peer_channel(cluster, &mut out).await;
-        resharding_jobs(cluster, &mut out).await;
+        proxies(&list, epoch, out);
+        peer_channel(cluster, out).await;
+        resharding_jobs(cluster, out).await;
     }
-    out.extend(crate::responsiveness::overload(cluster));
-    out.extend(crate::responsiveness::lost_proxies(cluster));
-    let run = InspectionRun {
-        at_ms: meta_client::clock::now_ms(),
-        who: None,
-        report: Report::new(out),
-        audit_error: None,
-    };
-    cluster.proxies.publish_inspection(&run);
-    run.report
 }
 
 /// What the inspection has found on one shard.

@@ -6,7 +6,7 @@ mod facts;
 mod inspection;
 mod listing;
 
-pub(crate) use inspection::{inspect_problems, inspect_servers};
+pub(crate) use inspection::{inspect_problems, inspect_servers, repeat_admission_checks};
 pub(crate) use listing::{list, list_with_progress};
 
 use crate::Cluster;

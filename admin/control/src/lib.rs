@@ -39,6 +39,7 @@ mod name_case;
 mod orphans;
 pub mod postgres;
 mod probe;
+pub mod process_health;
 mod promotion;
 mod provisioning;
 pub mod proxies;

@@ -19,7 +19,7 @@ pub struct InstanceView {
     pub zone: String,
     /// True if the zone is evacuated.
     pub evacuated: bool,
-    /// `active`, `provisioning`, `quarantined` or `leaving`.
+    /// `active`, `provisioning`, `quarantined`, `diverged` or `leaving`.
     pub state: String,
     /// True if the server responds.
     pub reachable: bool,

@@ -7,11 +7,15 @@
 //! possible throughout.
 
 use super::{FailoverMachine, InstanceTask, ServerAction};
-use crate::observation::{ReplicaSet, ServerStatus};
+use crate::observation::{ReplicaSet, ServerStatus, StrandedCommits};
 use catalog::replication::LeaderStep;
 use catalog::{Instance, InstanceId, InstanceState};
 use shard::TermMarker;
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A heartbeat that has only lost its connection is repeated sooner.
+const DELAY_MIN: Duration = Duration::from_millis(400);
 
 type Members = BTreeSet<InstanceId>;
 
@@ -26,6 +30,18 @@ fn is_protected(set: &ReplicaSet<'_>) -> bool {
         && !set.has_unknown_acknowledger()
         && members.peek().is_some()
         && members.all(|r| set.is_confirmed(r))
+}
+
+/// Returns true if commits would resume without semi-sync. A primary that shuts out clients and replicas
+/// alike needs a failover instead, and so its acknowledgers.
+fn lacks_only_acknowledgements(set: &ReplicaSet<'_>) -> bool {
+    let has_waiters = set.primary().is_some_and(|primary| {
+        primary.ack_clients > 0 || primary.stranded != StrandedCommits::None
+    });
+    let is_delayed = set
+        .commit_interruption()
+        .is_some_and(|found| !found.has_failed && found.duration >= DELAY_MIN);
+    set.is_starved() && (has_waiters || is_delayed)
 }
 
 /// Returns the replicas that should acknowledge commits.
@@ -46,7 +62,7 @@ pub(super) fn wanted(set: &ReplicaSet<'_>) -> Members {
     let usable: Vec<_> = shard.replicas().iter().filter(is_usable).collect();
     // Protection is given up only when commits really stall, since this proxy may be the one that is cut off,
     // and when no replica is about to catch up.
-    let is_hopeless = set.is_starved() && !shard.replicas().iter().any(can_join);
+    let is_hopeless = lacks_only_acknowledgements(set) && !shard.replicas().iter().any(can_join);
     if usable.is_empty() && (set.policy.waits_for_replica || !is_hopeless) {
         let remaining = shard.acknowledgers().filter(|r| r.is_active());
         return remaining.map(|r| r.id).collect();

@@ -65,6 +65,9 @@ pub enum ServerAction {
     StopReceiver,
     /// Like `StopReceiver`, and do not acknowledge if the receiver is started again.
     Mute,
+    /// On a primary whose binlog was reset: forget the position that it had reached as a replica. MariaDB
+    /// would count that as applied, and copies of the server would start from there.
+    ForgetReplicaPosition,
     /// Set the term marker.
     Mark(TermMarker),
 }
@@ -87,6 +90,7 @@ impl ServerAction {
             Self::PrepareForPromotion
             | Self::Disconnect(_)
             | Self::StopReceiver
+            | Self::ForgetReplicaPosition
             | Self::Mark(_) => {
                 return None;
             }

@@ -6,7 +6,7 @@ use crate::failover_candidate::{members, risk_of_loss, select_candidate};
 use crate::observation::{ReceiverState, ReplicaSet, ServerStatus};
 use catalog::replication::{LeaderStep, PrimaryChange, PrimaryChangeKind, PrimaryChangePhase};
 use catalog::{Instance, InstanceId};
-use shard::TermMarker;
+use shard::{HeartbeatState, TermMarker};
 use std::cmp::Reverse;
 use std::time::Duration;
 
@@ -144,6 +144,12 @@ impl FailoverMachine {
         else {
             return self.prepare_switchover(set, candidate);
         };
+        if !set.is_trusted(to) || set.was_binlog_reset() {
+            return Err(format!(
+                "{} has diverged; see shardctl instance list",
+                to.name
+            ));
+        }
         let drain = |limit, phase, is_required| NextStep::Drain {
             limit,
             then: LeaderStep::Advance(phase, to.id),
@@ -168,7 +174,7 @@ impl FailoverMachine {
         let primary = set.shard.primary();
         let is_eligible = |(r, status): &(&Instance, &ServerStatus)| {
             let is_allowed = wanted.map_or(!set.is_evacuated(r), |wanted| wanted.id == r.id);
-            is_allowed && r.is_active() && status.replicates_from(primary)
+            is_allowed && set.is_trusted(r) && status.replicates_from(primary)
         };
         let eligible = set.reachable_replicas().filter(is_eligible);
         let rank = |(replica, status): &(&Instance, &ServerStatus)| {
@@ -186,6 +192,18 @@ impl FailoverMachine {
                 &format!("{which} replicated"),
             );
         };
+        self.await_candidate(set, best, status)
+    }
+
+    /// Begins to drain once the candidate has almost caught up, and has applied a new heartbeat.
+    fn await_candidate(
+        &mut self,
+        set: &ReplicaSet<'_>,
+        best: &Instance,
+        status: &ServerStatus,
+    ) -> Result<NextStep, String> {
+        let primary = set.shard.primary();
+        let heartbeat = set.heartbeat_on(best);
         let is_current = set
             .earlier(primary)
             .is_some_and(|p| status.executed.contains(&p.executed));
@@ -197,19 +215,28 @@ impl FailoverMachine {
             self.candidate_moved_at = set.now();
         }
         let is_clean = set.errant(best).map(|errant| errant.is_empty());
-        if !is_ready || is_clean != Some(true) {
+        if !is_ready || is_clean != Some(true) || heartbeat != Some(HeartbeatState::Applied) {
             let is_moving = set.now() < self.candidate_moved_at + STANDSTILL_LIMIT;
             // Commits that lack an acknowledgement need the repairs that a switchover suspends.
             let has_acknowledger = set
                 .primary()
                 .is_some_and(|p| !p.requires_ack || p.ack_clients > 0);
-            let is_promising = is_moving && is_clean != Some(false) && has_acknowledger;
+            let is_promising = is_moving
+                && is_clean != Some(false)
+                && has_acknowledger
+                && (heartbeat.is_some() || !is_ready);
             let limit = if is_promising {
                 PREPARE_LIMIT
             } else {
                 STANDSTILL_LIMIT
             };
-            let why = format!("{} did not catch up", best.name);
+            let why = match set.commit_interruption() {
+                Some(found) => format!("no heartbeat could be committed ({})", found.why),
+                None if is_ready && heartbeat.is_none() => {
+                    format!("the proxy's account could not read on {}", best.name)
+                }
+                None => format!("{} did not catch up", best.name),
+            };
             return self.within(set, limit, NextStep::Wait, &why);
         }
         let step = LeaderStep::Advance(PrimaryChangePhase::Draining, best.id);
@@ -328,7 +355,9 @@ fn new_term(set: &ReplicaSet<'_>, to: &Instance, status: &ServerStatus) -> NextS
     let old = set.shard.primary();
     let mut others = members(set);
     others.extend(set.primary().map(|status| (old, status)));
-    others.retain(|(i, s)| i.id != to.id && i.is_active() && status.executed.contains(&s.executed));
+    others.retain(|(i, s)| {
+        i.id != to.id && set.is_trusted(i) && status.executed.contains(&s.executed)
+    });
     others.retain(|(i, s)| set.status(i).is_some() && !s.cannot_write_relay_log());
     let others = Vec::from_iter(others.into_iter().map(|(instance, _)| instance));
     let mut acknowledgers = set.select_acknowledgers(to, &others);

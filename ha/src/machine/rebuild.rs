@@ -5,7 +5,7 @@ use crate::diagnosis::is_due_for_rebuild;
 use crate::observation::{ReceiverState, ReplicaSet, ServerStatus};
 use catalog::replication::LeaderStep;
 use catalog::{Instance, InstanceId, InstanceState};
-use shard::GtidSet;
+use shard::{GtidSet, HeartbeatState};
 use std::collections::BTreeSet;
 
 /// How often damaged replication files are reset before the replica is rebuilt.
@@ -51,6 +51,20 @@ impl FailoverMachine {
                 || (is_stopped && (has_failed_to_start || status.cannot_read_relay_log()))
             {
                 self.resets.entry(replica.id).or_default();
+            }
+        }
+    }
+
+    /// Notes the replicas whose rebuild has yet to help.
+    pub(super) fn follow_rebuilds(&mut self, set: &ReplicaSet<'_>) {
+        for (replica, status) in set.reachable_replicas() {
+            let has_new_cause = set.was_binlog_reset()
+                || status.is_binlog_closed
+                || !status.lossy_settings.is_empty();
+            if replica.provisioning_lease().is_some() {
+                self.unproven.insert(replica.id);
+            } else if has_new_cause || set.heartbeat_on(replica) == Some(HeartbeatState::Applied) {
+                self.unproven.remove(&replica.id);
             }
         }
     }
@@ -102,6 +116,23 @@ impl FailoverMachine {
             let is_ready = is_due_for_rebuild(set, replica) && self.is_saved(replica, status);
             return is_ready
                 .then_some("its errant transactions are saved in shardwright_sys.errant_binlog");
+        }
+        if let InstanceState::Diverged {
+            may_hold_only_copy, ..
+        } = replica.state
+        {
+            let is_repaired = status.lossy_settings.is_empty() && !status.is_binlog_closed;
+            // An incomplete copy is better than none, so they are replaced one by one.
+            let is_next = set
+                .shard
+                .replicas()
+                .iter()
+                .all(|other| other.provisioning_lease().is_none());
+            let is_due = is_repaired
+                && is_next
+                && !may_hold_only_copy
+                && !self.unproven.contains(&replica.id);
+            return is_due.then_some("its data has diverged from the primary's");
         }
         let resets = *self.resets.get(&replica.id)?;
         // What one rebuild has not cured, another will not.

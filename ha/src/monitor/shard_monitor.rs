@@ -200,6 +200,8 @@ impl ShardMonitor {
     }
 
     async fn probe(&mut self, shard: &Shard, policy: &FailoverPolicy, began: Instant) {
+        let heartbeats = self.monitor.topology.heartbeats.report(self.id);
+        self.seen.record_heartbeats(shard, heartbeats);
         let login = &(self.monitor.logins)(&shard.name);
         let probes = self.links.iter_mut().map(async |(id, link)| match login {
             Ok(login) => (*id, link.probe(login).await),
@@ -297,19 +299,18 @@ impl ShardMonitor {
         if !why.is_empty() {
             tracing::warn!(shard = shard.name, "{why}");
         }
-        let is_optional = step.is_optional();
         let command = Command::Leader(LeaderCommand::Step {
             leader,
             shard: self.id,
             version: shard.replication.version,
-            step,
+            step: step.clone(),
             why,
         });
         let proposed = self.monitor.meta.propose_as(AUDIT_USER, command, None);
         let error = match timeout(ACTION_TIMEOUT, proposed).await {
             Ok(Ok(_)) => return IDLE_PAUSE,
-            Ok(Err(refusal @ MetaError::Rejected(_))) if is_optional => {
-                self.machine.record_refusal(self.started.elapsed());
+            Ok(Err(refusal @ MetaError::Rejected(_))) if step.is_optional() => {
+                self.machine.record_refusal(&step, self.started.elapsed());
                 refusal.to_string()
             }
             Ok(Err(error)) => error.to_string(),

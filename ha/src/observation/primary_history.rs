@@ -1,6 +1,7 @@
 //! What a proxy remembers of a primary that has failed or restarted since.
 
 use super::ServerStatus;
+use catalog::Shard;
 use shard::GtidSet;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,7 +12,10 @@ const CLOSE_LAG: Duration = Duration::from_secs(1);
 /// The probes of one term's primary.
 #[derive(Debug, Default)]
 pub(crate) struct PrimaryHistory {
-    pub term: u16,
+    term: u16,
+    binlog_generation: u32,
+    /// True if it has forgotten some of its own GTIDs without a restart.
+    pub was_reset: bool,
     /// See [`ServerStatus::identity`].
     pub identity: String,
     /// True if any probe found that commits were not flushed.
@@ -21,8 +25,17 @@ pub(crate) struct PrimaryHistory {
 }
 
 impl PrimaryHistory {
-    pub(super) fn record(&mut self, term: u16, status: &ServerStatus, now: Duration) {
-        self.term = term;
+    pub(super) fn is_of(&self, shard: &Shard) -> bool {
+        self.term == shard.term && self.binlog_generation == shard.replication.binlog_generation
+    }
+
+    pub(super) fn record(&mut self, shard: &Shard, status: &ServerStatus, now: Duration) {
+        self.term = shard.term;
+        self.binlog_generation = shard.replication.binlog_generation;
+        if let Some((_, before)) = self.positions.back() {
+            let forgotten = before.minus(&status.executed);
+            self.was_reset |= forgotten.servers().any(|server| server == status.identity);
+        }
         self.identity.clone_from(&status.identity);
         self.lacked_durability |= !status.is_durable;
         self.positions.push_back((now, status.executed.clone()));

@@ -55,14 +55,15 @@ impl InstanceConn {
             ServerAction::Activate { term, requires_ack } => {
                 self.require_ack(requires_ack).await?;
                 self.set_globals(&["read_only = OFF"]).await?;
+                self.resume_events().await;
                 self.mark(TermMarker::Primary(term)).await
             }
             ServerAction::Demote(marker) => {
                 self.mark(marker).await?;
                 self.kill_matching(CLIENTS).await?;
-                self.protect().await
+                self.retire().await
             }
-            ServerAction::Protect => self.protect().await,
+            ServerAction::Protect => self.retire().await,
             ServerAction::RequireAck(on) => self.require_ack(on).await,
             ServerAction::Disconnect(replica) => {
                 let user = replication_user(replica);
@@ -84,6 +85,12 @@ impl InstanceConn {
                 self.set_globals(&["rpl_semi_sync_replica_enabled = OFF"])
                     .await
             }
+            ServerAction::ForgetReplicaPosition if self.mariadb => {
+                // Strict mode would refuse a position behind the binlog.
+                self.run("SET GLOBAL gtid_strict_mode = OFF").await?;
+                self.run("SET GLOBAL gtid_slave_pos = ''").await
+            }
+            ServerAction::ForgetReplicaPosition => Ok(()),
             ServerAction::Mark(marker) => self.mark(marker).await,
         }
     }
@@ -190,12 +197,22 @@ impl InstanceConn {
                 .set_globals(&["rpl_semi_sync_source_enabled = OFF"])
                 .await;
         }
+        if !self.mariadb {
+            self.set_globals(&["binlog_error_action = ABORT_SERVER"])
+                .await?;
+        }
         self.set_globals(&[
             "rpl_semi_sync_source_wait_point = AFTER_SYNC",
             "rpl_semi_sync_source_wait_no_replica = ON",
             "rpl_semi_sync_source_enabled = ON",
         ])
         .await
+    }
+
+    async fn retire(&mut self) -> Result<(), InstanceError> {
+        self.protect().await?;
+        self.suspend_events().await;
+        Ok(())
     }
 
     async fn protect(&mut self) -> Result<(), InstanceError> {

@@ -4,8 +4,8 @@
 
 use super::status::{number, text};
 use super::{InstanceConn, InstanceError, NamedValues, PROBE_TIMEOUT};
-use crate::observation::SlowCommit;
-use shard::GtidSet;
+use crate::observation::{SlowCommit, StrandedCommits};
+use shard::{GtidSet, Heartbeat};
 use std::time::{Duration, Instant};
 use supervisor::Backoff;
 
@@ -42,6 +42,8 @@ pub(super) struct CommitSample {
 struct Thread {
     id: u64,
     is_system: bool,
+    /// Its client gets no response.
+    is_killed: bool,
     age_s: u64,
     state: String,
     statement: String,
@@ -52,6 +54,7 @@ impl Thread {
         Self {
             id: number(row, "id"),
             is_system: text(row, "user") == "system user",
+            is_killed: text(row, "command") == "Killed",
             age_s: number(row, "time"),
             state: text(row, "state").to_lowercase(),
             statement: text(row, "info").to_lowercase(),
@@ -104,7 +107,12 @@ fn hanging_probe(threads: Vec<Thread>) -> Option<InstanceError> {
 
 impl InstanceConn {
     async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
-        let is_used = |name: &[u8]| matches!(name, b"Id" | b"User" | b"Time" | b"State" | b"Info");
+        let is_used = |name: &[u8]| {
+            matches!(
+                name,
+                b"Id" | b"User" | b"Command" | b"Time" | b"State" | b"Info"
+            )
+        };
         let rows = self.projected_rows("SHOW PROCESSLIST", is_used).await?;
         Ok(rows.iter().map(Thread::read).collect())
     }
@@ -165,6 +173,25 @@ impl InstanceConn {
         }))
     }
 
+    /// Tells whose commits wait on a primary to which no replica is connected.
+    pub(super) async fn stranded_commits(&mut self) -> Result<StrandedCommits, InstanceError> {
+        let mut threads = self.threads().await?;
+        threads.retain(|thread| {
+            thread.state.starts_with("waiting for semi-sync") || thread.may_be_committing()
+        });
+        threads.retain(|thread| thread.statement != Heartbeat::COMMIT);
+        let blocks_logins = |thread: &Thread| {
+            thread.age_s >= SLOW_S && shard::account::changes_accounts(&thread.statement)
+        };
+        Ok(if !self.mariadb && threads.iter().any(blocks_logins) {
+            StrandedCommits::BlockingLogins
+        } else if threads.iter().all(|thread| thread.is_killed) {
+            StrandedCommits::None
+        } else {
+            StrandedCommits::OfClients
+        })
+    }
+
     /// Fails if an earlier probe still waits, usually for a receiver that cannot write. Each further one
     /// would hang too, until the server has no connections left.
     pub(crate) async fn check_no_probe_hangs(&mut self) -> Result<(), InstanceError> {
@@ -217,6 +244,7 @@ mod tests {
         let receiver = Thread {
             id: 1,
             is_system: true,
+            is_killed: false,
             age_s: 60,
             state: receiver_state.to_string(),
             statement: String::new(),
@@ -224,6 +252,7 @@ mod tests {
         let probe = Thread {
             id: 2,
             is_system: false,
+            is_killed: false,
             age_s: probe_age_s,
             state: "starting".to_string(),
             statement: "show replica status".to_string(),

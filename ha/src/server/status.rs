@@ -1,15 +1,22 @@
 //! The probe: reads a server's replication state.
 
-use super::{InstanceConn, InstanceError, NamedValues};
-use crate::observation::{BusyReceiver, ReceiverState, ServerStatus, SourceStatus};
-use errors::number::ER_UNKNOWN_SYSTEM_VARIABLE;
+use super::{InstanceConn, InstanceError, NamedValues, lossy_settings};
+use crate::observation::{
+    BusyReceiver, ReceiverState, ServerStatus, SourceStatus, StrandedCommits,
+};
+use errors::number::{ER_NO_BINARY_LOGGING, ER_UNKNOWN_SYSTEM_VARIABLE};
 use shard::{GtidSet, TermMarker};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
     OR Variable_name IN ('read_only', 'super_read_only', 'server_uuid', 'slave_net_timeout', \
-    'replica_net_timeout', 'server_id', 'sync_binlog', 'innodb_flush_log_at_trx_commit')";
+    'replica_net_timeout', 'server_id', 'sync_binlog', 'innodb_flush_log_at_trx_commit', 'log_bin', \
+    'binlog_error_action', 'slave_skip_errors', 'slave_exec_mode', 'slave_type_conversions')";
 /// Those that the probe uses on both servers, which select them much faster than they show them.
-const SELECTED_VARIABLES: [&str; 9] = [
+const SELECTED_VARIABLES: [&str; 13] = [
+    "log_bin",
+    "replica_skip_errors",
+    "replica_exec_mode",
+    "replica_type_conversions",
     "read_only",
     "server_id",
     "replica_net_timeout",
@@ -20,7 +27,8 @@ const SELECTED_VARIABLES: [&str; 9] = [
     "rpl_semi_sync_source_timeout",
     "rpl_semi_sync_replica_enabled",
 ];
-const MYSQL_VARIABLES: [&str; 2] = ["super_read_only", "server_uuid"];
+const MYSQL_VARIABLES: [&str; 3] = ["super_read_only", "server_uuid", "binlog_error_action"];
+const MARIADB_VARIABLES: [&str; 1] = ["replica_run_triggers_for_rbr"];
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
 
 pub(super) fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
@@ -88,7 +96,9 @@ impl InstanceConn {
     /// Reads the probe's variables and then, as `gtids`, the applied transactions.
     async fn probed_variables(&mut self) -> Result<NamedValues, InstanceError> {
         let mut names = SELECTED_VARIABLES.to_vec();
-        if !self.mariadb {
+        if self.mariadb {
+            names.extend(MARIADB_VARIABLES);
+        } else {
             names.extend(MYSQL_VARIABLES);
         }
         let mut list = String::new();
@@ -114,6 +124,34 @@ impl InstanceConn {
         gtids(rows.first().map_or("", |row| text(row, "gtids")))
     }
 
+    /// Adds the transactions in the relay log, by a row of SHOW REPLICA STATUS.
+    fn received(
+        &self,
+        executed: &GtidSet,
+        replication: Option<&NamedValues>,
+    ) -> Result<GtidSet, InstanceError> {
+        let column = if self.mariadb {
+            "gtid_io_pos"
+        } else {
+            "retrieved_gtid_set"
+        };
+        let mut received = executed.clone();
+        if let Some(row) = replication {
+            received.extend(&gtids(text(row, column))?);
+        }
+        Ok(received)
+    }
+
+    async fn has_closed_binlog(&mut self) -> Result<bool, InstanceError> {
+        if !self.mariadb {
+            return Ok(false);
+        }
+        match self.run(shard::semi_sync::BINLOG_CHECK).await {
+            Err(error) if error.code() == Some(ER_NO_BINARY_LOGGING) => Ok(true),
+            checked => checked.map(|()| false),
+        }
+    }
+
     /// Reads the server's replication state.
     pub async fn status(&mut self) -> Result<ServerStatus, InstanceError> {
         // In this order, a stopped receiver means that the positions are final.
@@ -121,28 +159,28 @@ impl InstanceConn {
         let counters = self.variables(COUNTERS).await?;
         let variables = self.probed_variables().await?;
         let executed = gtids(text(&variables, "gtids"))?;
-        let mut received = executed.clone();
-        if let Some(row) = &replication {
-            let column = if self.mariadb {
-                "gtid_io_pos"
-            } else {
-                "retrieved_gtid_set"
-            };
-            received.extend(&gtids(text(row, column))?);
-        }
+        let received = self.received(&executed, replication.as_ref())?;
         let source = replication.as_ref().map(source_status);
         self.last_source.clone_from(&source);
         let receiver = source.as_ref().map(|s| s.receiver).unwrap_or_default();
         let is_semi_sync = is_on(&counters, "rpl_semi_sync_replica_status");
         let read_only = is_on(&variables, "read_only");
         let is_lossless = text(&variables, "rpl_semi_sync_source_wait_point") == "AFTER_SYNC"
-            && is_on(&variables, "rpl_semi_sync_source_wait_no_replica");
+            && is_on(&variables, "rpl_semi_sync_source_wait_no_replica")
+            && text(&variables, "binlog_error_action") != "IGNORE_ERROR";
         let waiting_commits = number(&counters, "rpl_semi_sync_source_wait_sessions");
         // Behind one that waits for an acknowledgement, all commits look as if they were writing.
         let slow_commit = match waiting_commits {
             0 => self.slow_commit(&executed).await?,
             _ => None,
         };
+        let ack_clients = number(&counters, "rpl_semi_sync_source_clients");
+        let stranded = match (waiting_commits, ack_clients) {
+            (1.., 0) => self.stranded_commits().await?,
+            _ => StrandedCommits::None,
+        };
+        let settings = replication.iter().chain([&variables]).flatten();
+        let lossy_settings = lossy_settings(settings, self.mariadb);
         let identity = if self.mariadb {
             "server_id"
         } else {
@@ -157,7 +195,10 @@ impl InstanceConn {
             is_writable: !read_only,
             is_protected: read_only && (self.mariadb || is_on(&variables, "super_read_only")),
             requires_ack: is_lossless && is_on(&counters, "rpl_semi_sync_source_status"),
-            ack_clients: number(&counters, "rpl_semi_sync_source_clients"),
+            ack_clients,
+            stranded,
+            lossy_settings,
+            is_binlog_closed: !is_on(&variables, "log_bin") || self.has_closed_binlog().await?,
             waiting_commits,
             acknowledged_commits: number(&counters, "rpl_semi_sync_source_yes_tx"),
             may_acknowledge: is_on(&variables, "rpl_semi_sync_replica_enabled")

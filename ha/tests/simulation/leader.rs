@@ -1,17 +1,23 @@
 //! The driver of the state machine. Time passes and faults happen between all of its requests.
 
 use crate::World;
+use crate::heartbeats::Heartbeats;
 use catalog::Command;
 use catalog::replication::LeaderCommand;
 use ha::machine::{FailoverMachine, InstanceTask, NextStep, ServerAction};
 use ha::observation::{FailoverPolicy, Observations, ReplicaSet};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// What is lost with the failover leader.
 #[derive(Default)]
 pub(crate) struct Leader {
     machine: FailoverMachine,
     seen: Observations,
+    heartbeats: Heartbeats,
+    /// Since when the shard has had neither a commit nor a critical problem.
+    pub quiet_since: Option<Duration>,
+    commits: usize,
     /// The shard's term and version in the last round; `None` before the first.
     last_round: Option<(u16, u64)>,
 }
@@ -26,6 +32,8 @@ impl World {
         if std::mem::replace(&mut self.leader.last_round, now) != now {
             self.leader.seen.invalidate();
         }
+        let heartbeats = self.leader.heartbeats.next(&self.servers, &shard);
+        self.leader.seen.record_heartbeats(&shard, heartbeats);
         let began = self.servers.now;
         let mut probes = BTreeMap::new();
         let mut instances = shard.instances().to_vec();
@@ -44,6 +52,14 @@ impl World {
             seen: &self.leader.seen,
             now_ms: began.as_millis() as u64,
         };
+        let commits = self.servers.acknowledged.len();
+        let is_quiet = std::mem::replace(&mut self.leader.commits, commits) == commits
+            && !self.servers.is_idle
+            && shard.replication.change.is_none()
+            && !ha::diagnosis::problems(&set)
+                .iter()
+                .any(|problem| problem.kind.is_critical());
+        self.leader.quiet_since = is_quiet.then(|| self.leader.quiet_since.unwrap_or(began));
         let step = self.leader.machine.next(&set);
         if let Some(replica) = self
             .leader

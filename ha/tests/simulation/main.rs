@@ -1,9 +1,10 @@
 //! Simulates one shard on model servers with the real catalog and the real [`ha::machine`], while clients
-//! write, servers and disks fail, links are cut, operators switch over, and the leader is replaced.
+//! write, servers fail or misbehave, links are cut, operators switch over, and the leader is replaced.
 //! `SHARDWRIGHT_SEEDS=10000` runs more seeds; a failing seed is printed, and `SHARDWRIGHT_SEED=n` runs it
 //! alone.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
+mod heartbeats;
 mod leader;
 mod scenarios;
 mod servers;
@@ -12,11 +13,14 @@ use catalog::replication::{InstanceCommand, LeaderCommand, PrimaryChangeKind};
 use catalog::{Catalog, Command, InstanceState, Shard};
 use fastrand::Rng;
 use leader::Leader;
-use servers::{Bug, Life, PROXY, Servers};
+use servers::{Bug, Life, Misbehavior, PROXY, Servers};
+use std::time::Duration;
 
 /// Rounds with faults, and fault-free rounds within which the shard must be protected again.
 const FAULT_ROUNDS: u32 = 600;
 const RECOVERY_ROUNDS: u32 = 1_500;
+/// How long a shard may take no writes without a critical problem.
+const UNNOTICED_MAX: Duration = Duration::from_secs(12);
 
 struct World {
     rng: Rng,
@@ -118,7 +122,7 @@ impl World {
         let count = self.servers.all.len();
         let any = self.rng.usize(..count);
         let victim = if self.rng.bool() { self.primary() } else { any };
-        let fault = self.rng.u32(..15);
+        let fault = self.rng.u32(..19);
         self.log(format_args!("fault {fault} on {victim} and {any}"));
         match fault {
             0 => self.servers.crash(victim),
@@ -143,6 +147,11 @@ impl World {
             7 => self.servers.revive(victim),
             8 => self.servers.all[victim].is_disk_stalled = true,
             9 => self.servers.lose_power(victim, 1),
+            10..=12 => {
+                let what = self.rng.choice(Misbehavior::ALL).unwrap();
+                self.log(format_args!("{what:?}"));
+                self.servers.all[victim].misbehaviors.insert(what);
+            }
             _ => self.repair(),
         }
     }
@@ -150,6 +159,7 @@ impl World {
     /// Ends all faults, and rebuilds quarantined instances as an operator would.
     fn repair(&mut self) {
         self.servers.heal();
+        self.end_misbehaviors();
         let primary = self.primary();
         let replicas = self.shard().replicas().to_vec();
         for replica in replicas.iter().filter(|r| !r.acknowledges) {
@@ -159,11 +169,61 @@ impl World {
         }
     }
 
+    /// An operator learns of a filter or a closed binlog only from the alert.
+    fn end_misbehaviors(&mut self) {
+        let shard = self.shard().clone();
+        for instance in shard.instances() {
+            let has_gap = instance.id == shard.primary().id && shard.replication.has_binlog_gap;
+            let is_diverged = matches!(instance.state, InstanceState::Diverged { .. });
+            let server = &mut self.servers.all[usize::from(instance.port)];
+            let needs_restart = server.does(Misbehavior::StopsLogging) && (has_gap || is_diverged);
+            let is_unnoticed =
+                |what: &Misbehavior| *what <= Misbehavior::SkipsRows && !has_gap && !is_diverged;
+            server.misbehaviors.retain(is_unnoticed);
+            if needs_restart {
+                self.servers.crash(instance.port.into());
+                self.servers.revive(instance.port.into());
+            }
+        }
+    }
+
+    /// Rebuilds the diverged instances that the leader has left to an operator.
+    fn rebuild_diverged(&mut self) {
+        for replica in self.shard().clone().replicas() {
+            if matches!(replica.state, InstanceState::Diverged { .. }) && !replica.acknowledges {
+                let instance = replica.name.clone();
+                self.apply(Command::Instance(InstanceCommand::Rebuild {
+                    instance,
+                    force: false,
+                }));
+            }
+        }
+    }
+
     /// The first promise: whichever server accepts writes in the current term has every acknowledged commit.
     fn check(&self) -> Result<(), String> {
         let primary = &self.servers.all[self.primary()];
         let is_serving = primary.life == Life::Up && primary.is_primary_of(self.shard().term);
-        let lost = self.servers.acknowledged.iter().find(|t| !primary.has(**t));
+        if self
+            .leader
+            .quiet_since
+            .is_some_and(|since| self.servers.now > since + UNNOTICED_MAX)
+        {
+            return Err("the shard is ok, but takes no writes".to_string());
+        }
+        if is_serving
+            && !primary
+                .drift
+                .unlogged
+                .is_superset(&self.servers.acknowledged_unlogged)
+        {
+            return Err("an unlogged commit is lost".to_string());
+        }
+        let lost = self
+            .servers
+            .acknowledged
+            .iter()
+            .find(|t| !primary.has_rows_of(**t));
         match lost.filter(|_| is_serving) {
             Some(lost) => Err(format!("the acknowledged commit {lost:?} is lost")),
             None => Ok(()),
@@ -177,6 +237,7 @@ impl World {
             |port: u16| all[usize::from(port)].marker == shard::TermMarker::Replica(shard.term);
         shard.replication.change.is_none()
             && shard.replicas().iter().all(|r| r.is_active())
+            && all.iter().all(|server| server.drift == all[0].drift)
             && shard.acknowledgers().count() == 2
             && shard.acknowledgers().all(|r| is_confirmed(r.port))
     }
@@ -190,8 +251,11 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<u16, String> {
         world.check()?;
     }
     let commits = world.servers.acknowledged.len();
-    for _ in 0..RECOVERY_ROUNDS {
+    for round in 1..=RECOVERY_ROUNDS {
         world.repair();
+        if round % (RECOVERY_ROUNDS / 3) == 0 {
+            world.rebuild_diverged();
+        }
         world.leader_round(false);
         world.check()?;
         if world.is_protected() && world.servers.acknowledged.len() > commits + 20 {

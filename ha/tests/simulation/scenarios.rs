@@ -3,7 +3,7 @@
 
 use crate::World;
 use crate::leader::Leader;
-use crate::servers::PROXY;
+use crate::servers::{Misbehavior, PROXY};
 use catalog::replication::{InstanceCommand, PrimaryChangeKind};
 use catalog::{Command, InstanceId, InstanceState};
 
@@ -212,5 +212,77 @@ fn the_interval_holds_back_only_a_doubtful_failover() {
     world.set("failover_interval_s", "86400");
     world.servers.freeze(world.primary());
     assert!(!world.commits_resume());
+    assert!(world.survives_loss_of_primary());
+}
+
+#[test]
+fn a_primary_that_takes_no_commits_is_replaced_whatever_the_cause() {
+    for what in [
+        Misbehavior::StopsLogging,
+        Misbehavior::RefusesLogins,
+        Misbehavior::BlocksProxies,
+    ] {
+        let mut world = World::protected(0);
+        world.servers.all[0].misbehaviors.insert(what);
+        assert!(world.commits_resume(), "{what:?}");
+        world.repair();
+        world.run_rounds(ROUNDS);
+        assert!(world.is_protected(), "{what:?}: {:?}", world.shard());
+    }
+}
+
+#[test]
+fn a_primary_stays_while_another_proxy_commits_or_no_candidate_is_reached() {
+    let mut world = World::protected(0);
+    world.servers.cut(PROXY, 0);
+    assert!(world.commits_resume());
+    world.servers.heal();
+    for server in &mut world.servers.all {
+        server.misbehaviors.insert(Misbehavior::RefusesLogins);
+    }
+    assert!(!world.commits_resume());
+    assert_eq!(world.shard().term, 0);
+}
+
+#[test]
+fn a_replica_that_has_skipped_rows_is_no_candidate_until_it_is_rebuilt() {
+    let mut world = World::protected(0);
+    world.set("auto_rebuild", "off");
+    world.servers.all[1]
+        .misbehaviors
+        .insert(Misbehavior::SkipsRows);
+    world.run_rounds(MOMENTS);
+    world.repair();
+    world.leader = Leader::default();
+    assert!(world.survives_loss_of_primary());
+    assert_eq!(world.primary(), 2);
+    world.set("auto_rebuild", "on");
+    world.run_rounds(ROUNDS);
+    assert_eq!(world.rebuilds, 1);
+}
+
+#[test]
+fn the_replicas_of_a_primary_that_stays_after_a_gap_are_rebuilt_from_it() {
+    let mut world = World::protected(0);
+    world.set("failover_interval_s", "86400");
+    world.servers.all[0]
+        .misbehaviors
+        .insert(Misbehavior::StopsLogging);
+    assert!(!world.commits_resume());
+    world.repair();
+    assert!(world.commits_resume() && world.is_protected());
+    assert_eq!((world.primary(), world.rebuilds), (0, 2));
+}
+
+#[test]
+fn a_stranded_heartbeat_blocks_no_failover() {
+    let mut world = World::protected(0);
+    world.set("without_replica", "wait");
+    world.servers.is_idle = true;
+    world.run_rounds(MOMENTS);
+    (1..3).for_each(|replica| world.servers.cut(0, replica));
+    world.servers.all[0].commit(0, false);
+    world.run_rounds(ROUNDS);
+    world.servers.is_idle = false;
     assert!(world.survives_loss_of_primary());
 }

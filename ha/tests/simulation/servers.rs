@@ -5,7 +5,7 @@ use fastrand::Rng;
 use ha::machine::ServerAction;
 use ha::observation::{
     BusyReceiver, Probe, ProbeFailure, ReceiverState, ServerStatus, SlowCommit, SourceStatus,
-    replication_user,
+    StrandedCommits, replication_user,
 };
 use shard::{GtidSet, TermMarker};
 use std::collections::BTreeSet;
@@ -31,10 +31,16 @@ pub(crate) enum Bug {
     MarkerSurvivesRestart,
     /// A receiver that is reported as stopped goes on acknowledging.
     ReceiverKeepsRunning,
+    /// A proxy passes on an OK that has no GTID.
+    TrustsUnloggedCommit,
+    /// A probe ignores replication filters.
+    IgnoresFilter,
 }
 
 impl Bug {
-    pub(crate) const ALL: [Bug; 5] = [
+    pub(crate) const ALL: [Bug; 7] = [
+        Bug::TrustsUnloggedCommit,
+        Bug::IgnoresFilter,
         Bug::IgnoresRelayLog,
         Bug::DemotesWithoutKill,
         Bug::KeepsAccount,
@@ -54,8 +60,38 @@ pub(crate) enum Life {
     Dead,
 }
 
+/// What a server does wrong without reporting an error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Misbehavior {
+    StopsLogging,
+    SkipsRows,
+    /// Only the management account and the replicas can log in.
+    RefusesLogins,
+    /// Only the replicas reach it.
+    BlocksProxies,
+}
+
+impl Misbehavior {
+    pub(crate) const ALL: [Self; 4] = [
+        Self::StopsLogging,
+        Self::SkipsRows,
+        Self::RefusesLogins,
+        Self::BlocksProxies,
+    ];
+}
+
+/// How a server's data differs from what its GTIDs say.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Drift {
+    skipped: BTreeSet<Gtid>,
+    /// The times of the commits that it did not log.
+    pub unlogged: BTreeSet<Duration>,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Server {
+    pub misbehaviors: BTreeSet<Misbehavior>,
+    pub drift: Drift,
     pub life: Life,
     pub marker: TermMarker,
     /// True while it responds and sends heartbeats, but writes nothing.
@@ -88,6 +124,44 @@ pub(crate) struct Server {
 impl Server {
     pub(crate) fn has(&self, gtid: Gtid) -> bool {
         self.log[..self.applied].get(gtid.1 - 1) == Some(&gtid)
+    }
+
+    pub(crate) fn has_rows_of(&self, gtid: Gtid) -> bool {
+        self.has(gtid) && !self.drift.skipped.contains(&gtid)
+    }
+
+    pub(crate) fn does(&self, what: Misbehavior) -> bool {
+        self.misbehaviors.contains(&what)
+    }
+
+    pub(crate) fn admits_proxies(&self) -> bool {
+        self.life != Life::Dead
+            && !self.does(Misbehavior::RefusesLogins)
+            && !self.does(Misbehavior::BlocksProxies)
+    }
+
+    /// Returns true if a commit would finish, logged or not.
+    pub(crate) fn can_commit(&self) -> bool {
+        self.life == Life::Up
+            && self.has_session
+            && !self.is_read_only
+            && !self.is_disk_stalled
+            && self.waiting.len() < 3
+    }
+
+    /// Begins a commit. A heartbeat has no client.
+    pub(crate) fn commit(&mut self, origin: usize, has_client: bool) {
+        let gtid = (origin, self.applied + 1);
+        self.log.insert(self.applied, gtid);
+        self.applied += 1;
+        self.waiting.push((gtid, has_client));
+    }
+
+    fn apply(&mut self) {
+        if self.does(Misbehavior::SkipsRows) {
+            self.drift.skipped.extend(&self.log[self.applied..]);
+        }
+        self.applied = self.log.len();
     }
 
     pub(crate) fn is_primary_of(&self, term: u16) -> bool {
@@ -145,6 +219,10 @@ pub(crate) struct Servers {
     pub now: Duration,
     /// The commits that clients were told about.
     pub acknowledged: Vec<Gtid>,
+    /// The same for commits without a GTID, by their times.
+    pub acknowledged_unlogged: BTreeSet<Duration>,
+    /// True while no client writes.
+    pub is_idle: bool,
     cuts: BTreeSet<(usize, usize)>,
     bug: Option<Bug>,
 }
@@ -155,6 +233,8 @@ impl Servers {
             all: vec![Server::default(); count],
             now: Duration::from_secs(100),
             acknowledged: Vec::new(),
+            acknowledged_unlogged: BTreeSet::new(),
+            is_idle: false,
             cuts: BTreeSet::new(),
             bug,
         }
@@ -216,6 +296,7 @@ impl Servers {
         self.all[n] = Server {
             applied: log.len(),
             log,
+            drift: self.all[primary].drift.clone(),
             is_read_only: true,
             ..Server::default()
         };
@@ -226,8 +307,9 @@ impl Servers {
         server.has_session |= server.life == Life::Up && server.is_primary_of(term);
     }
 
-    fn reaches(&self, from: usize, to: usize) -> bool {
-        self.all[to].life == Life::Up && !self.cuts.contains(&(from, to))
+    pub(crate) fn reaches(&self, from: usize, to: usize) -> bool {
+        let is_blocked = from == PROXY && self.all[to].does(Misbehavior::BlocksProxies);
+        self.all[to].life == Life::Up && !is_blocked && !self.cuts.contains(&(from, to))
     }
 
     /// Returns the source that a replica can log in to.
@@ -278,17 +360,18 @@ impl Servers {
                 continue;
             }
             if server.is_applying && rng.u32(..4) == 0 {
-                server.applied = server.log.len();
+                server.apply();
             }
-            if server.has_session
-                && !server.is_read_only
-                && server.waiting.len() < 3
-                && rng.u32(..4) == 0
-            {
-                let gtid = (n, server.applied + 1);
-                server.log.insert(server.applied, gtid);
-                server.applied += 1;
-                server.waiting.push((gtid, true));
+            server.has_session &= server.admits_proxies();
+            if server.can_commit() && !self.is_idle && rng.u32(..4) == 0 {
+                if server.does(Misbehavior::StopsLogging) {
+                    server.drift.unlogged.insert(self.now);
+                    let is_trusted = self.bug == Some(Bug::TrustsUnloggedCommit);
+                    self.acknowledged_unlogged
+                        .extend(is_trusted.then_some(self.now));
+                } else {
+                    server.commit(n, true);
+                }
             }
             if !server.requires_ack {
                 self.release(n, usize::MAX);
@@ -310,7 +393,21 @@ impl Servers {
         let is_client = |r: &usize| self.all[*r].acknowledges && self.connection(*r) == Some(n);
         let sees_relay_log = self.bug != Some(Bug::IgnoresRelayLog);
         let is_committing = server.has_session && server.waiting.is_empty();
+        let ack_clients = (0..self.all.len()).filter(is_client).count() as u64;
+        let is_stranded =
+            ack_clients == 0 && server.waiting.iter().any(|(_, has_client)| *has_client);
+        let shows_filter =
+            server.does(Misbehavior::SkipsRows) && self.bug != Some(Bug::IgnoresFilter);
         Ok(ServerStatus {
+            stranded: if is_stranded {
+                StrandedCommits::OfClients
+            } else {
+                StrandedCommits::None
+            },
+            is_binlog_closed: server.does(Misbehavior::StopsLogging),
+            lossy_settings: BTreeSet::from_iter(
+                shows_filter.then(|| "replicate_ignore_db".to_string()),
+            ),
             identity: n.to_string(),
             is_durable: !server.lacks_durability,
             slow_commit: (server.is_disk_stalled && is_committing).then(SlowCommit::default),
@@ -318,7 +415,7 @@ impl Servers {
             is_writable: !server.is_read_only,
             is_protected: server.is_read_only,
             requires_ack: server.requires_ack,
-            ack_clients: (0..self.all.len()).filter(is_client).count() as u64,
+            ack_clients,
             waiting_commits: server.waiting.len() as u64,
             acknowledged_commits: server.acknowledged_commits,
             may_acknowledge: server.acknowledges,
@@ -431,6 +528,7 @@ impl Servers {
                 server.is_receiving = false;
                 server.acknowledges = false;
             }
+            ServerAction::ForgetReplicaPosition => {}
             ServerAction::Mark(marker) => server.marker = marker,
         }
         true

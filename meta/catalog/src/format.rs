@@ -6,13 +6,14 @@
 
 use crate::index_job::IndexCommand;
 use crate::job::Effect;
+use crate::replication::LeaderCommand;
 use crate::settings::CONSISTENT_READ_USERS;
 use crate::{Catalog, Change, Command, Rejected};
 
 /// The format of a catalog to which no command has been applied yet.
 pub const NO_FORMAT: u32 = 0;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 9;
+pub const LATEST_FORMAT: u32 = 10;
 /// The oldest format that this version reads, and that a version beside it must support.
 pub const OLDEST_FORMAT: u32 = 6;
 
@@ -76,6 +77,7 @@ impl Command {
             }
             Command::Stream(_) => 8,
             Command::Set { name, .. } if name == CONSISTENT_READ_USERS => 9,
+            Command::Leader(LeaderCommand::Step { step, .. }) if step.is_about_divergence() => 10,
             Command::AsJobOwner { command, .. } => command.format(),
             Command::StartReshard(job)
                 if job.conversion().is_some_and(|(_, c)| c.time.is_some()) =>

@@ -53,6 +53,14 @@ pub enum InstanceState {
         /// The errant GTIDs.
         errant: String,
     },
+    /// The instance's data may differ from the primary's although its GTIDs do not show that. Only a rebuild
+    /// ends this state.
+    Diverged {
+        /// What has happened.
+        why: String,
+        /// True if it may have acknowledged commits that the primary lacks.
+        may_hold_only_copy: bool,
+    },
     /// The instance is removed as soon as no commit depends on it.
     Leaving,
 }
@@ -64,6 +72,7 @@ impl InstanceState {
             InstanceState::Active => "active",
             InstanceState::Provisioning { .. } => "provisioning",
             InstanceState::Quarantined { .. } => "quarantined",
+            InstanceState::Diverged { .. } => "diverged",
             InstanceState::Leaving => "leaving",
         }
     }
@@ -178,6 +187,12 @@ pub struct ReplicationState {
     /// True if the primary of this term was seen to commit without flushing its logs.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_durability: bool,
+    /// True if the primary was seen with a closed binlog, so that it may have changes that no replica gets.
+    #[serde(skip_serializing_if = "is_default")]
+    pub has_binlog_gap: bool,
+    /// How often all replicas were given up because they could not follow the primary's binlog.
+    #[serde(skip_serializing_if = "is_default")]
+    pub binlog_generation: u32,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -164,6 +164,13 @@ impl Http {
         format!("{}://{at}{path}", self.scheme)
     }
 
+    /// Returns true if a node passes its readiness probe.
+    pub(crate) async fn is_ready(&self, at: &str, timeout: Duration) -> bool {
+        let request = self.client.get(self.url(at, "/readyz"));
+        let response = self.exchange(at, request, timeout).await;
+        response.is_ok_and(|(status, _)| status.is_success())
+    }
+
     /// Sends a GET request and parses the JSON response.
     pub async fn get<R: DeserializeOwned>(
         &self,

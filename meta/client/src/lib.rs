@@ -6,6 +6,7 @@
 pub mod cache;
 pub mod clock;
 pub mod http;
+mod node_health;
 mod precondition;
 pub mod private_files;
 pub mod protocol;
@@ -13,6 +14,7 @@ pub mod remote;
 pub mod request;
 pub mod token;
 
+pub use node_health::NodeHealth;
 pub use precondition::Precondition;
 pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, NodeInfo, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};
@@ -87,6 +89,11 @@ pub trait MetaService: Send + Sync {
 
     /// Returns the nodes of the service.
     fn cluster(&self) -> BoxFuture<Result<ClusterView, MetaError>>;
+
+    /// Asks every node for its health; `None` for an embedded node, which lives as long as its proxy.
+    fn node_health(&self) -> BoxFuture<Option<NodeHealth>> {
+        Box::pin(async { None })
+    }
 
     /// Adds, promotes or removes a node.
     fn change_members(&self, change: MemberChange) -> BoxFuture<Result<ClusterView, MetaError>>;

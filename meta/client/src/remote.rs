@@ -3,6 +3,7 @@
 
 use crate::cache;
 use crate::http::{Forwarding, Http, HttpError};
+use crate::node_health::{self, NodeHealth};
 use crate::protocol::{CatalogUpdateResponse, Renew, RenewReply};
 use crate::request::{accepted, proposal};
 use crate::{BoxFuture, ClusterView, Heartbeats, MemberChange, MetaError, MetaService, ProxyView};
@@ -580,6 +581,13 @@ impl MetaService for RemoteMeta {
         self.spawn_request(|r: RemoteMeta| -> BoxFuture<_> {
             Box::pin(async move { r.get("/v1/cluster", CALL_TIMEOUT).await })
         })
+    }
+
+    fn node_health(&self) -> BoxFuture<Option<NodeHealth>> {
+        let inner = self.0.clone();
+        let probing = async move { node_health::probe(&inner.http, &inner.config.endpoints).await };
+        let task = self.0.runtime.spawn(probing);
+        Box::pin(async move { task.await.ok() })
     }
 
     fn change_members(&self, change: MemberChange) -> BoxFuture<Result<ClusterView, MetaError>> {

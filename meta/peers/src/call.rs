@@ -5,6 +5,7 @@ mod commits;
 mod counters;
 mod deadlock;
 pub mod epochs;
+mod heartbeats;
 pub mod ids;
 mod key_updates;
 mod kill;
@@ -19,9 +20,10 @@ pub use commits::{
 };
 pub use counters::{
     Counters, CountersRequest, FAILING_TASK, IDLE_TRANSACTION_S, PARTIAL_COMMIT, POOL_STATES,
-    UNORDERED_IDS,
+    SHARDS_UP, UNORDERED_IDS,
 };
 pub use deadlock::{AbortVictim, BranchConnection, Contender, ContendersRequest};
+pub use heartbeats::{CommitOutage, HeartbeatRequest};
 pub use key_updates::{KeyUpdate, KeyUpdateEnded, KeyUpdatesRequest, TableBits};
 pub use kill::{KillOutcome, KillRequest};
 pub use log::{InvalidLogFilter, LogFilterRequest, LogFilterResult};
@@ -104,6 +106,8 @@ pub enum PeerCall {
     LockCommits(LockCommits),
     /// Unblock all writes.
     UnlockCommits(UnlockCommits),
+    /// Try to commit on a shard.
+    Heartbeat(HeartbeatRequest),
 }
 
 /// The reply to a [`PeerCall`].
@@ -161,6 +165,8 @@ pub enum PeerReply {
     LockCommits(Result<(), WriteGateBusy>),
     /// To [`PeerCall::UnlockCommits`]: false if the lock has expired.
     UnlockCommits(bool),
+    /// `None` unless the proxy's heartbeats fail.
+    Heartbeat(Option<CommitOutage>),
 }
 
 /// A request type together with its reply type.
@@ -246,6 +252,7 @@ rpc!(KeyUpdates(KeyUpdatesRequest) -> Vec<KeyUpdate>, idempotent: true);
 rpc!(ExcludeIds(ExcludeIds) -> Option<IdExclusion>, idempotent: true);
 rpc!(AbortVictim(AbortVictim) -> bool, idempotent: true);
 rpc!(Log(LogFilterRequest) -> LogFilterResult, idempotent: true);
+rpc!(Heartbeat(HeartbeatRequest) -> Option<CommitOutage>, idempotent: true);
 rpc!(Poll(PollRequest) -> bool, idempotent: true);
 rpc!(Inspection(InspectionRequest) -> Option<SharedInspection>, idempotent: true);
 rpc!(Digests(DigestsRequest) -> DigestReport, idempotent: true);

@@ -23,6 +23,13 @@ pub struct OkPacket {
 }
 
 impl OkPacket {
+    /// True for an UPDATE that has changed no row. With CLIENT_FOUND_ROWS, it still has affected rows.
+    pub fn has_only_matched(&self) -> bool {
+        const UNCHANGED: &[u8] = b"Changed: 0 ";
+        let info: &[u8] = self.info.as_ref();
+        info.windows(UNCHANGED.len()).any(|part| part == UNCHANGED)
+    }
+
     /// Decodes a payload of a connection with CLIENT_SESSION_TRACK.
     pub fn decode(payload: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader::new(payload);

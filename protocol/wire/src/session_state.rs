@@ -9,6 +9,8 @@ use std::sync::Arc;
 const SYSTEM_VARIABLES: u8 = 0;
 const SCHEMA: u8 = 1;
 const STATE_CHANGE: u8 = 2;
+/// MariaDB reports the GTID of a commit as a change of this variable.
+const LAST_GTID: &[u8] = b"last_gtid";
 
 /// A session state change. Unused kinds (transaction state, GTIDs) are skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,8 +23,23 @@ pub enum StateEntry<'a> {
     Changed,
 }
 
-/// Decodes all entries of an OK packet's session state.
+/// Decodes the changes in an OK packet's session state.
 pub fn entries(raw: &[u8]) -> Result<Vec<StateEntry<'_>>, Malformed> {
+    let mut all = decode(raw)?;
+    all.retain(|entry| !is_gtid(entry));
+    Ok(all)
+}
+
+/// True if the session state has the GTID of a commit, which a MariaDB server assigns as it logs it.
+pub fn has_gtid(raw: &[u8]) -> bool {
+    decode(raw).is_ok_and(|all| all.iter().any(is_gtid))
+}
+
+fn is_gtid(entry: &StateEntry<'_>) -> bool {
+    matches!(entry, StateEntry::Variable(LAST_GTID, _))
+}
+
+fn decode(raw: &[u8]) -> Result<Vec<StateEntry<'_>>, Malformed> {
     let mut out = Vec::new();
     let mut r = Reader::new(raw);
     while !r.is_empty() {

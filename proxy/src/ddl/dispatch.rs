@@ -249,6 +249,7 @@ async fn run_special(session: &mut Session, ddl: &Ddl, run: Run<'_>) -> Option<E
                     session, name, run,
                 ))
                 .await;
+                Box::pin(super::enabled_events::record(session, name, run)).await;
             }
             Some(done)
         }

@@ -11,7 +11,7 @@ use peers::call::epochs::EpochLag;
 use peers::call::ids::IdRefusal;
 use peers::call::{
     Counters, FAILING_TASK, IDLE_TRANSACTION_S, KillOutcome, KillRequest, PARTIAL_COMMIT,
-    POOL_STATES, SessionView, SessionsRequest, UNORDERED_IDS,
+    POOL_STATES, SHARDS_UP, SessionView, SessionsRequest, UNORDERED_IDS,
 };
 use peers::{CallHandler, PeerCall, PeerReply, SessionScope};
 use shard::PoolCounts;
@@ -82,6 +82,9 @@ impl CallHandler for RpcHandler {
                 (PeerCall::ThreadClients(request), Some(s)) => {
                     PeerReply::ThreadClients(s.thread_clients(request))
                 }
+                (PeerCall::Heartbeat(request), Some(s)) => {
+                    PeerReply::Heartbeat(s.topology.heartbeats.reply(request))
+                }
                 (PeerCall::Poll(request), Some(s)) => PeerReply::Poll(s.peers.has_polled(request)),
                 (PeerCall::Inspection(request), Some(s)) => {
                     let own = s.peers.inspection();
@@ -122,6 +125,7 @@ fn reply_after_shutdown(call: &PeerCall) -> PeerReply {
         PeerCall::Load(_) => PeerReply::Load(Vec::new()),
         PeerCall::Keys(_) => PeerReply::Keys(Default::default()),
         PeerCall::Partitions(_) => PeerReply::Partitions(Vec::new()),
+        PeerCall::Heartbeat(_) => PeerReply::Heartbeat(None),
         PeerCall::History(_) => PeerReply::History(None),
         PeerCall::ThreadClients(_) => PeerReply::ThreadClients(Vec::new()),
         PeerCall::Poll(_) => PeerReply::Poll(false),
@@ -209,6 +213,7 @@ impl Shared {
                 .map(|(name, _, n)| (name.to_string(), n))
                 .chain([(IDLE_TRANSACTION_S.to_string(), idle_s)])
                 .chain([("draining".to_string(), self.registry.is_draining().into())])
+                .chain([(SHARDS_UP.to_string(), self.directory.count_up() as u64)])
                 .chain(rules)
                 .chain(failing)
                 .chain(unordered)

@@ -4,11 +4,11 @@
 //! Suspension has a status of its own, so both steps can be repeated after a crash, and neither touches an
 //! event that someone has disabled or dropped.
 
-use super::statements::{SUSPENDED, quote_account};
 use crate::ReshardError;
 use crate::server::connections::{Role, Servers, ShardConns};
+use catalog::CutoverSide;
 use catalog::object_move::{ObjectFate, ObjectMoves};
-use catalog::{CutoverSide, UserName};
+use schema::events::{EVENTS_WHERE, RESTORE_SETTINGS, SUSPENDED, status_change};
 use sql::literal::quote_string;
 
 /// Stops the job's events on one side.
@@ -48,39 +48,15 @@ async fn change_status(
         let conn = conns.on(*server).await?;
         let name = &event.definition.name;
         let sql = format!(
-            "SELECT DEFINER, SQL_MODE, CHARACTER_SET_CLIENT, COLLATION_CONNECTION \
-             FROM information_schema.EVENTS \
-             WHERE EVENT_SCHEMA = {} AND EVENT_NAME = {} AND STATUS LIKE '{status_pattern}'",
+            "{EVENTS_WHERE} EVENT_SCHEMA = {} AND EVENT_NAME = {} AND STATUS LIKE '{status_pattern}'",
             quote_string(&name.database),
             quote_string(&name.table)
         );
         let row = conn.rows_of(&sql).await?.concat();
-        let [definer, sql_mode, charset, collation] = &row[..] else {
-            continue;
-        };
-        // ALTER EVENT would otherwise store the session's account and settings.
-        let (user, host) = definer.rsplit_once('@').unwrap_or((definer.as_str(), ""));
-        let definer = quote_account(&UserName {
-            name: user.to_string(),
-            host: host.to_string(),
-        });
-        let alter = format!("ALTER DEFINER={definer} EVENT {} {clause}", name.quoted());
-        let charset = if alter.is_ascii() {
-            charset.as_str()
-        } else {
-            "utf8mb4"
-        };
-        let settings = format!(
-            "SET SESSION sql_mode = '{sql_mode}', character_set_client = '{charset}', \
-             collation_connection = '{collation}'"
-        );
-        for sql in [
-            settings,
-            alter,
-            "SET NAMES utf8mb4, sql_mode = ''".to_string(),
-        ] {
+        for sql in status_change(&row, clause) {
             conn.run(&sql).await?;
         }
+        conn.run(RESTORE_SETTINGS).await?;
     }
     Ok(())
 }

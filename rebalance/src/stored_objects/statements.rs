@@ -4,13 +4,10 @@ use crate::ReshardError;
 use crate::server::connections::restore_settings;
 use catalog::object_move::{ObjectDefinition, ObjectForm};
 use catalog::{TableName, UserName};
+use schema::events::SUSPENDED;
 use shard::ServerConn;
 use sql::ident::quote_name;
 use sql::literal::quote_string;
-
-/// The status of an event that is enabled, but runs on the other side of a move. Servers give it to the
-/// events of a replica for the same reason.
-pub(super) const SUSPENDED: &str = "DISABLE ON SLAVE";
 
 /// Quotes an account, or a MariaDB role.
 pub(super) fn quote_account(account: &UserName) -> String {

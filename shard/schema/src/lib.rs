@@ -10,6 +10,7 @@ mod column;
 pub mod definition_change;
 pub mod dependents;
 pub mod difference;
+pub mod events;
 pub mod exact_definition;
 pub mod float_defaults;
 pub mod foreign_key;

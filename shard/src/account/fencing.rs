@@ -60,6 +60,7 @@ impl ManagementConn {
     pub async fn drop_accounts(&mut self, names: &[AccountName]) -> Result<bool, ShardError> {
         for name in names {
             // The account may have been dropped concurrently.
+            self.conn.await_replica().await?;
             let sql = format!("ALTER USER IF EXISTS {} ACCOUNT LOCK", account(*name));
             self.conn
                 .run_system(&sql, EngineCommand::LockAccount, &[name.to_string()])
@@ -69,6 +70,7 @@ impl ManagementConn {
             return Ok(false);
         }
         for name in names {
+            self.conn.await_replica().await?;
             let sql = format!("DROP USER IF EXISTS {}", account(*name));
             self.conn
                 .run_system(&sql, EngineCommand::DropAccount, &[name.to_string()])

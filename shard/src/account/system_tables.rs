@@ -12,7 +12,7 @@ use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 /// The system tables. Creating them is idempotent, because two proxies may start at once.
 const TABLES: [&str; 8] = [
     // The coordinator's decision on a distributed transaction; the first insert wins.
@@ -63,6 +63,22 @@ const MARKER_TABLE: &str = "CREATE TABLE IF NOT EXISTS shardwright_sys.stream_ma
         participants VARBINARY(16384) NOT NULL,
         PRIMARY KEY (id, kind)
      ) ENGINE=InnoDB STATS_AUTO_RECALC=0";
+/// What a shard with replicas needs, on servers with a binlog.
+const REPLICATION: [&str; 2] = [
+    // The marker row, which counts the probe commits.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.heartbeat (
+        one TINYINT NOT NULL PRIMARY KEY,
+        beats BIGINT UNSIGNED NOT NULL
+    ) ENGINE=InnoDB STATS_AUTO_RECALC=0",
+    // The events that are enabled on the primary. A replica gives all events the same status.
+    "CREATE TABLE IF NOT EXISTS shardwright_sys.enabled_event (
+        event_schema VARBINARY(256) NOT NULL,
+        event_name VARBINARY(256) NOT NULL,
+        is_scheduled BOOLEAN NOT NULL,
+        PRIMARY KEY (event_schema, event_name)
+    ) ENGINE=InnoDB",
+];
+
 /// What validates reads in mode `compensating`, which only MariaDB has.
 const READ_VALIDATION: [&str; 2] = [
     // The set of changed tables. Older proxies do not fill it, so the default is all tables.
@@ -116,7 +132,11 @@ impl ManagementConn {
         }
         let database = "CREATE DATABASE IF NOT EXISTS shardwright_sys CHARACTER SET utf8mb4";
         self.conn.run(database).await?;
-        let markers = self.conn.has(Capability::Binlog).then_some(MARKER_TABLE);
+        let has_binlog = self.conn.has(Capability::Binlog);
+        let markers = REPLICATION
+            .into_iter()
+            .chain([MARKER_TABLE])
+            .filter(|_| has_binlog);
         let can_compensate = self.conn.can_compensate();
         let validation = READ_VALIDATION.into_iter().filter(|_| can_compensate);
         for sql in TABLES.into_iter().chain(markers).chain(validation) {
@@ -220,6 +240,7 @@ impl ManagementConn {
         if !self.conn.has(Capability::Grants) {
             return Ok(());
         }
+        self.conn.await_replica().await?;
         for sql in [
             format!("CREATE ROLE IF NOT EXISTS {COMMIT_ROLE}"),
             format!("GRANT INSERT ON shardwright_sys.branch TO {COMMIT_ROLE}"),
@@ -249,6 +270,11 @@ impl ManagementConn {
             ("CREATE TEMPORARY TABLES", "*"),
         ] {
             let sql = format!("GRANT {privileges} ON shardwright_sys.{table} TO {account}");
+            self.conn.run(&sql).await?;
+        }
+        if self.conn.has(Capability::Binlog) {
+            let sql =
+                format!("GRANT SELECT, INSERT, UPDATE ON shardwright_sys.heartbeat TO {account}");
             self.conn.run(&sql).await?;
         }
         if self.conn.can_compensate() {

@@ -84,6 +84,19 @@ impl ServerConn {
     /// Runs a write of the management account after [`Self::require_writable`].
     pub async fn run_write(&mut self, sql: &str) -> Result<ServerResponse, ShardError> {
         self.require_writable().await?;
+        if crate::account::changes_accounts(sql) {
+            self.await_replica().await?;
+        }
         self.run(sql).await
+    }
+
+    /// Must precede an account change. While that waits for an acknowledgement, MySQL lets no replica log in
+    /// to give one, so a harmless write waits in its place.
+    pub(crate) async fn await_replica(&mut self) -> Result<(), ShardError> {
+        if self.term.is_marked() && !Flavor::from_version(&self.version).mariadb {
+            let limit = self.timeouts().commit();
+            self.run_within(super::xa::BARRIER_WRITE, limit).await?;
+        }
+        Ok(())
     }
 }

@@ -156,6 +156,7 @@ impl ServerConn {
             .read_response_within(Expect::Result, Some(limit))
             .await?;
         self.check_response(response)?;
+        self.note_commit_of_changes();
         self.confirm_commit().await?;
         self.begun = match std::mem::take(&mut self.begun) {
             TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),
@@ -186,6 +187,7 @@ impl ServerConn {
             self.plan_statement(&decision);
         }
         self.put_commit().await?;
+        self.expect_logged_commit();
         self.flush().await
     }
 

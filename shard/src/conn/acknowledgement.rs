@@ -18,11 +18,26 @@ impl ServerConn {
     /// once unless there is a reason for doubt. After an error, the outcome is unknown.
     pub async fn confirm_commit(&mut self) -> Result<(), ShardError> {
         let priority = std::mem::take(&mut self.confirmation_priority);
-        if !self.term.is_marked() || !self.term.semi_sync().doubts(self.requested_at) {
+        if !self.term.is_marked() || !self.has_doubt() {
             return Ok(());
         }
         // Boxed, because this future is embedded in that of every statement.
-        Box::pin(self.wait_for_check(priority)).await
+        Box::pin(self.resolve_doubt(priority)).await
+    }
+
+    fn has_doubt(&self) -> bool {
+        self.term.semi_sync().doubts(self.requested_at) || self.lacks_gtid()
+    }
+
+    async fn resolve_doubt(&mut self, priority: Priority) -> Result<(), ShardError> {
+        let may_lack_acknowledgement = self.term.semi_sync().doubts(self.requested_at);
+        if let Err(error) = self.fetch_postponed_gtid().await {
+            return Err(self.unconfirmed(error.to_string()));
+        }
+        if may_lack_acknowledgement || self.lacks_gtid() {
+            self.wait_for_check(priority).await?;
+        }
+        Ok(())
     }
 
     /// Like [`Self::confirm_commit`], for commits of others that this connection has just seen, and that may
@@ -45,6 +60,7 @@ impl ServerConn {
         text: &str,
     ) -> Result<ServerResponse, ShardError> {
         let response = self.run_internal(text).await?;
+        self.note_commit_of_changes();
         self.wait_for_check(Priority::Normal).await?;
         Ok(response)
     }
@@ -57,6 +73,9 @@ impl ServerConn {
         // A caller that is cancelled here has not processed the response.
         let was_dirty = std::mem::replace(&mut self.dirty, true);
         let limit = Some(self.timeouts.commit());
+        let _question = self
+            .lacks_gtid()
+            .then(|| term.semi_sync().question_binlog());
         let verdict = term.semi_sync().next_verdict(self.requested_at, priority);
         let why = match wait_while_live(self.liveness(), limit, verdict).await {
             Ok(Ok(())) => {
@@ -67,7 +86,11 @@ impl ServerConn {
             Err(WaitAborted::Down(why)) => why,
             Err(timeout) => self.aborted(timeout).to_string(),
         };
+        Err(self.unconfirmed(why))
+    }
+
+    fn unconfirmed(&self, why: String) -> ShardError {
         let shard = self.shard.to_string();
-        Err(AvailabilityError::CommitUnconfirmed { shard, why }.into())
+        AvailabilityError::CommitUnconfirmed { shard, why }.into()
     }
 }

@@ -103,6 +103,9 @@ impl ServerConn {
             let ok = response.ok.as_ref();
             let state = ok.map_or(&[][..], |ok| &ok.session_state);
             self.note_changes(framer.status, state);
+            if let Some(ok) = ok {
+                self.note_internal_ok(ok);
+            }
         } else {
             self.note_possible_locks();
         }

@@ -61,7 +61,7 @@ pub async fn measure_idle_load(mysql: Option<&Path>) {
     let with_more = request_rate(&mut primary, cluster.proxies.len()).await;
     let per_proxy = (with_more - with_two) / f64::from(FURTHER_PROXIES);
     println!("{with_two:.2} requests/s with two proxies, {per_proxy:.2} for each further one");
-    assert!(with_two <= 10.0);
+    assert!(with_two <= 12.0);
     assert!(per_proxy <= 1.0);
 }
 

@@ -188,7 +188,8 @@ impl Deployment {
         network(&["cut", alone, &others.join(" ")]);
     }
 
-    async fn try_json(&self, args: &[&str]) -> Option<Value> {
+    /// Runs shardctl with `--output json`; `None` if it fails.
+    pub async fn try_json(&self, args: &[&str]) -> Option<Value> {
         let text = self.try_ctl(&[args, &["--output", "json"]].concat()).await;
         serde_json::from_str(&text.ok()?).ok()
     }

@@ -8,7 +8,7 @@ use super::disk::Disk;
 use super::transfers::Transfers;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
 use crate::harness::tier::count;
-use scenario::{Fault, Scenario};
+use scenario::{Fault, Scenario, SilentFault};
 use std::io::Write;
 use std::path::Path;
 use std::time::Instant;
@@ -26,7 +26,7 @@ async fn survive(faults: &[Fault], zones: [&[&str]; 2], mysql: Option<&Path>) {
         cluster.ctl(&["settings", "set", name, value]).await;
     }
     for (round, fault) in faults.iter().enumerate() {
-        let what = format!("fault {round}, {fault:?}");
+        let what = format!("fault {round}, {}", fault.name());
         println!("{what}");
         let transfers = Transfers::start(&cluster).await;
         let mut scenario = Scenario {
@@ -56,15 +56,15 @@ pub async fn survive_random_faults(mysql: Option<&Path>) {
     let seed = count("SHARDWRIGHT_SEED", 1, meta_client::clock::now_ms());
     println!("seed {seed}");
     let mut rng = fastrand::Rng::with_seed(seed);
-    let mut faults = Fault::ALL.to_vec();
+    let mut faults = Fault::all();
     rng.shuffle(&mut faults);
-    let rounds = count("SHARDWRIGHT_FAULTS", Fault::ALL.len(), 40);
-    faults.resize_with(rounds, || rng.choice(Fault::ALL).unwrap());
+    let rounds = count("SHARDWRIGHT_FAULTS", faults.len(), 40);
+    faults.resize_with(rounds, || rng.choice(Fault::all()).unwrap());
     if let Ok(names) = std::env::var("SHARDWRIGHT_FAULT") {
         let named = |name| {
-            Fault::ALL
+            Fault::all()
                 .into_iter()
-                .find(|fault| format!("{fault:?}") == name)
+                .find(|fault| fault.name() == name)
                 .unwrap()
         };
         faults = names.split(',').map(named).collect();
@@ -73,9 +73,14 @@ pub async fn survive_random_faults(mysql: Option<&Path>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_primary_whose_disk_hangs_is_replaced() {
-    if enter_namespace(module_path!(), "a_primary_whose_disk_hangs_is_replaced") {
-        survive(&[Fault::HungDisk], [&["a"; 2], &["a"]], None).await;
+async fn a_primary_that_cannot_write_is_replaced() {
+    if enter_namespace(module_path!(), "a_primary_that_cannot_write_is_replaced") {
+        let faults = [
+            Fault::Silent(SilentFault::ClosedBinlog),
+            Fault::Silent(SilentFault::Events),
+            Fault::HungDisk,
+        ];
+        survive(&faults, [&["a"; 2], &["a"]], None).await;
     }
 }
 

@@ -60,18 +60,26 @@ async fn settings_are_corrected(cluster: &mut Deployment) {
     assert_eq!(cluster.members("s1").await, members);
 }
 
-/// A primary that only the proxies have lost looks like an overloaded one.
-async fn witnesses_prevent_a_failover(cluster: &mut Deployment) {
+/// The replicas hear from the primary throughout.
+async fn a_failover_waits_until_no_proxy_commits(cluster: &mut Deployment) {
     let members = cluster.members("s1").await;
-    let proxies = Vec::from_iter(cluster.proxies.iter().map(|p| p.address.as_str())).join(" ");
-    network(&["cut", &cluster.servers[members[0]].address, &proxies]);
-    // The shard is marked down long after a failover would have begun.
-    let mut c = cluster.proxies[0].connect().await;
+    let primary = &cluster.servers[members[0]].address;
+    let leader = cluster.leader();
+    network(&["cut", primary, &cluster.proxies[leader].address]);
+    // The shard is marked down after a failover would have begun.
+    let mut c = cluster.proxies[leader].connect().await;
     c.query_drop("SELECT COUNT(*) FROM bank.moves")
         .await
         .unwrap_err();
-    cluster.repair().await;
     assert_eq!(cluster.members("s1").await, members);
+    network(&["heal"]);
+    let proxies = Vec::from_iter(cluster.proxies.iter().map(|p| p.address.as_str())).join(" ");
+    network(&["cut", primary, &proxies]);
+    eventually("s1 has a new primary", async || {
+        cluster.members("s1").await[0] != members[0]
+    })
+    .await;
+    cluster.repair().await;
 }
 
 async fn a_failover_that_may_lose_commits_needs_an_operator(cluster: &mut Deployment) {
@@ -129,6 +137,6 @@ async fn replica_sets_heal_and_fail_over_only_when_safe() {
     let mut cluster = Deployment::start("healing", [&["a"; 3], &["a"]], None).await;
     settings_are_corrected(&mut cluster).await;
     a_failover_that_may_lose_commits_needs_an_operator(&mut cluster).await;
-    witnesses_prevent_a_failover(&mut cluster).await;
+    a_failover_waits_until_no_proxy_commits(&mut cluster).await;
     replicas_are_dispensable(&mut cluster).await;
 }

@@ -175,6 +175,25 @@ impl Host {
             .for_each(|p| signal(name, p.id() as i32));
     }
 
+    /// Sets how many files the process may have open.
+    pub fn limit_files(&self, count: u32) {
+        let pid = self.process.as_ref().unwrap().id();
+        let limit = [format!("--pid={pid}"), format!("--nofile={count}:")];
+        Command::new("prlimit").args(limit).output().unwrap();
+    }
+
+    /// Logs in to the host's server as its DBA.
+    pub async fn connect_as_root(&self) -> Conn {
+        let socket = self.data_dir().join("s").display().to_string();
+        Conn::new(
+            OptsBuilder::default()
+                .socket(Some(socket))
+                .user(Some("root")),
+        )
+        .await
+        .unwrap()
+    }
+
     /// Returns all that the host's processes have logged.
     pub fn log(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(self.dir.join("log")).unwrap()).into_owned()

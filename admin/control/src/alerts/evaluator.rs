@@ -3,10 +3,13 @@
 use super::config::AlertsConfig;
 use super::disk_watch::DiskWatch;
 use super::inspections::Inspections;
+use super::instance_checks::InstanceChecks;
 use crate::Cluster;
 use crate::alert_state::AlertCondition;
+use crate::process_health::METADATA_SERVICE;
 use crate::status_board::CURRENT_MS;
 use admin_types::counters::CounterList;
+use admin_types::report::{Finding, Severity};
 use meta_client::clock::now_ms;
 use peers::call::{FAILING_TASK, IDLE_TRANSACTION_S, PARTIAL_COMMIT, UNORDERED_IDS};
 use shard::HealthStatus;
@@ -44,6 +47,7 @@ pub(super) struct Evaluator {
     pub(super) responding: Vec<u64>,
     inspections: Inspections,
     disks: DiskWatch,
+    instances: InstanceChecks,
 }
 
 impl Evaluator {
@@ -59,6 +63,9 @@ impl Evaluator {
         let mut out = Vec::new();
         shards(cluster, &mut out);
         replication(cluster, &mut out);
+        out.extend(metadata_nodes(cluster));
+        let misconfigured = self.instances.findings(cluster, config).iter();
+        out.extend(misconfigured.map(|found| condition("InstanceMisconfigured", found)));
         load(cluster, config, &mut out).await;
         in_doubt(&counters, &mut out);
         pools(&counters, &mut out);
@@ -156,6 +163,25 @@ fn replication(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
                 ..warning(kind.name(), subject, text)
             });
         }
+    }
+}
+
+fn metadata_nodes(cluster: &Cluster) -> Vec<AlertCondition> {
+    let named = |found: &Finding| match found.subject.as_str() {
+        METADATA_SERVICE => condition("MetadataQuorumLost", found),
+        _ => condition("MetadataNodeDown", found),
+    };
+    cluster.processes.findings().iter().map(named).collect()
+}
+
+fn condition(name: &'static str, found: &Finding) -> AlertCondition {
+    AlertCondition {
+        critical: found.severity == Severity::Critical,
+        ..warning(
+            name,
+            &found.subject,
+            format!("{}; {}", found.text, found.advice),
+        )
     }
 }
 
@@ -292,7 +318,7 @@ async fn jobs(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
             ..warning("JobStuck", format!("job {}", id.0), text)
         });
     }
-    if catalog.reshards.is_empty() {
+    if catalog.reshards.is_empty() || cluster.processes.lacks_quorum() {
         return;
     }
     let state = cluster.meta.state().await;

@@ -10,18 +10,6 @@ use sql::Flavor;
 /// With a shorter binlog retention, a replica that was down for a night has to be rebuilt.
 const RETENTION_S_MIN: u64 = 86_400;
 
-const FILTERS: [&str; 9] = [
-    "binlog_do_db",
-    "binlog_ignore_db",
-    "replicate_do_db",
-    "replicate_ignore_db",
-    "replicate_do_table",
-    "replicate_ignore_table",
-    "replicate_wild_do_table",
-    "replicate_wild_ignore_table",
-    "replicate_rewrite_db",
-];
-
 /// How a server becomes a replica.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Admission {
@@ -214,12 +202,18 @@ fn incomplete_replication(server: &ServerFacts) -> Vec<String> {
         let mut values = server.channels.iter().map(|channel| value(channel, name));
         values.any(|value| !value.is_empty() && value != default)
     };
-    for name in FILTERS {
-        if !server.setting(name).is_empty() || any_channel(name, "") {
+    for name in ["binlog_do_db", "binlog_ignore_db"] {
+        if !server.setting(name).is_empty() {
             out.push(format!(
                 "{name} is set; remove it: every instance needs all data"
             ));
         }
+    }
+    let values = server.channels.iter().chain([&server.settings]).flatten();
+    for name in ha::server::lossy_settings(values, server.mariadb) {
+        out.push(format!(
+            "{name} is set; remove it: every instance needs all data"
+        ));
     }
     if any_channel("sql_delay", "0") {
         out.push("its replication is delayed; set the delay to 0".to_string());

@@ -22,6 +22,7 @@ const ABSENT_OR_DENIED: [u16; 5] = [
 ];
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%enabled' \
+    OR Variable_name RLIKE '^(slave|replica)_(skip_errors|exec_mode|type_conversions|run_triggers)' \
     OR Variable_name LIKE 'replicate\\_%' OR Variable_name IN ('version', 'server_id', 'server_uuid', \
     'log_bin', 'binlog_format', 'log_slave_updates', 'log_replica_updates', 'gtid_mode', 'sync_binlog', \
     'innodb_flush_log_at_trx_commit', 'binlog_expire_logs_seconds', 'clone_buffer_size', \

@@ -1,7 +1,7 @@
 //! The findings of `shardctl inspect` about a shard's replicas.
 
 use super::checks::{self, Admission};
-use super::facts;
+use super::facts::{self, ServerFacts};
 use crate::Cluster;
 use admin_types::report::{Finding, Severity};
 use catalog::{Instance, Shard};
@@ -29,8 +29,8 @@ pub(crate) fn inspect_problems(cluster: &Cluster, shard: &Shard) -> Vec<Finding>
         .collect()
 }
 
-/// Checks the settings of a shard's instances, and looks for replicas that are not in the catalog.
-pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Finding> {
+/// Reads the instances that respond, the primary first; none if the primary does not.
+async fn members(cluster: &Cluster, shard: &Shard) -> Vec<ServerFacts> {
     let Ok(login) = (cluster.logins)(&shard.name) else {
         return Vec::new();
     };
@@ -49,15 +49,43 @@ pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Fin
             .into_iter()
             .flatten(),
     );
-    let Some(primary) = members.first().filter(|m| m.name == shard.primary().name) else {
+    let has_primary = members
+        .first()
+        .is_some_and(|m| m.name == shard.primary().name);
+    if has_primary { members } else { Vec::new() }
+}
+
+fn admission_obstacles(members: &[ServerFacts]) -> Vec<String> {
+    let mut messages = Vec::new();
+    for member in members {
+        messages.extend(checks::wrong_settings(member, Admission::Adopt));
+    }
+    for replica in members.iter().skip(1) {
+        messages.extend(checks::differences(replica, members, Admission::Adopt));
+    }
+    messages
+}
+
+/// Reports the settings for which `instance add` would refuse one of a shard's instances.
+pub(crate) async fn repeat_admission_checks(cluster: &Cluster, shard: &Shard) -> Option<Finding> {
+    let text = admission_obstacles(&members(cluster, shard).await).join("; ");
+    let (text, advice) = text
+        .rsplit_once("; ")
+        .unwrap_or((&text, "see shardctl inspect"));
+    let subject = format!("shard {}", shard.name);
+    (!text.is_empty()).then(|| Finding::new(Severity::Warning, subject, text, advice))
+}
+
+/// Checks the settings of a shard's instances, and looks for replicas that are not in the catalog.
+pub(crate) async fn inspect_servers(cluster: &Cluster, shard: &Shard) -> Vec<Finding> {
+    let members = members(cluster, shard).await;
+    let Some(primary) = members.first() else {
         return Vec::new();
     };
     let mut messages = Vec::new();
     if shard.is_managed() {
-        messages.extend(checks::wrong_settings(primary, Admission::Adopt));
+        messages.extend(admission_obstacles(&members));
         for replica in members.iter().skip(1) {
-            messages.extend(checks::differences(replica, &members, Admission::Adopt));
-            messages.extend(checks::wrong_settings(replica, Admission::Adopt));
             messages.extend(checks::risky_settings(replica));
             messages.extend(checks::unverified_source(replica));
         }

@@ -51,7 +51,7 @@ pub(super) fn is_in_order(set: &ReplicaSet<'_>) -> bool {
             && busy_position(status).is_none_or(|at| Some(at) != busy_position(earlier));
         status.slow_commit.is_none() && (replicates || instance.id == set.shard.primary().id)
     };
-    set.shard.instances().iter().all(works)
+    set.shard.instances().iter().all(works) && set.commit_interruption().is_none()
 }
 
 impl ShardMonitor {
@@ -92,7 +92,8 @@ impl ShardMonitor {
             {
                 return;
             }
-            if self.fails_health_check(shard) {
+            let heartbeats = self.monitor.topology.heartbeats.report(self.id);
+            if self.fails_health_check(shard) || heartbeats.interruption.is_some() {
                 break;
             }
             let check = if self.monitor.topology.are_positions_tracked(self.id) {

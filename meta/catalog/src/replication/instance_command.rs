@@ -316,6 +316,7 @@ impl Shard {
         if mode == FailoverMode::External {
             self.replication.is_marked = false;
             self.replication.failed_primaries.clear();
+            self.replication.has_binlog_gap = false;
             self.instances.retain(|i| i.state != InstanceState::Leaving);
             self.instances
                 .iter_mut()

@@ -41,6 +41,12 @@ pub enum LeaderStep {
     LacksDurability,
     /// Starts the job that rebuilds the replica with this name.
     Rebuild(String),
+    /// Stops using a replica whose data cannot be trusted, for this reason.
+    Diverge(InstanceId, String),
+    /// The primary has closed its binlog.
+    BinlogGap,
+    /// The primary stays although its binlog does not lead to its data, so all replicas have diverged.
+    NewBinlogGeneration,
 }
 
 impl LeaderStep {
@@ -49,6 +55,14 @@ impl LeaderStep {
         matches!(
             self,
             Self::SetFailedPrimaries(_) | Self::LacksDurability | Self::Rebuild(_)
+        ) || self.is_about_divergence()
+    }
+
+    /// Returns true for a step that records data which GTIDs do not describe.
+    pub fn is_about_divergence(&self) -> bool {
+        matches!(
+            self,
+            Self::Diverge(..) | Self::BinlogGap | Self::NewBinlogGeneration
         )
     }
 }
@@ -164,27 +178,7 @@ impl Shard {
             LeaderStep::Promote {
                 primary,
                 acknowledgers,
-            } => {
-                self.instance_mut(*primary)?;
-                let is_replaced = *primary != self.primary().id;
-                let change = self.change_mut()?;
-                change.phase = PrimaryChangePhase::Promoting;
-                change.to = Some(*primary);
-                let kind = change.kind;
-                if let (PrimaryChangeKind::Automatic { at_ms }, true) = (kind, is_replaced) {
-                    self.replication.last_failover_ms = at_ms;
-                }
-                if kind.accepts_data_loss() {
-                    self.replication.failed_primaries.clear();
-                }
-                self.promote(*primary);
-                self.set_acknowledgers(acknowledgers);
-                debug_assert!(
-                    self.primary().id == *primary && !self.primary().acknowledges,
-                    "the promoted instance comes first, and no longer acknowledges"
-                );
-                self.replication.is_marked = true;
-            }
+            } => self.begin_term(*primary, acknowledgers)?,
             LeaderStep::Finish(error) => {
                 let epoch = self.change_mut()?.epoch;
                 let error = error.clone();
@@ -195,10 +189,79 @@ impl Shard {
                 self.replication.failed_primaries.clone_from(servers);
             }
             LeaderStep::LacksDurability => self.replication.lacks_durability = true,
+            LeaderStep::Diverge(id, why) => {
+                self.instance_mut(*id)?.state = InstanceState::Diverged {
+                    why: why.clone(),
+                    may_hold_only_copy: false,
+                };
+            }
+            LeaderStep::BinlogGap => self.replication.has_binlog_gap = true,
+            LeaderStep::NewBinlogGeneration => self.begin_binlog_generation(),
             // The catalog applies it, because it allocates a job id.
             LeaderStep::Rebuild(_) => {}
         }
         Ok(())
+    }
+
+    fn begin_term(
+        &mut self,
+        primary: InstanceId,
+        acknowledgers: &BTreeSet<InstanceId>,
+    ) -> Result<(), Rejected> {
+        self.instance_mut(primary)?;
+        let previous = self.primary().id;
+        let is_replaced = primary != previous;
+        let change = self.change_mut()?;
+        change.phase = PrimaryChangePhase::Promoting;
+        change.to = Some(primary);
+        let kind = change.kind;
+        if let (PrimaryChangeKind::Automatic { at_ms }, true) = (kind, is_replaced) {
+            self.replication.last_failover_ms = at_ms;
+        }
+        if kind.accepts_data_loss() {
+            self.replication.failed_primaries.clear();
+            for instance in &mut self.instances {
+                if let InstanceState::Diverged {
+                    may_hold_only_copy, ..
+                } = &mut instance.state
+                {
+                    *may_hold_only_copy = true;
+                }
+            }
+        }
+        self.promote(primary);
+        self.set_acknowledgers(acknowledgers);
+        debug_assert!(
+            self.primary().id == primary && !self.primary().acknowledges,
+            "the promoted instance comes first, and no longer acknowledges"
+        );
+        self.replication.is_marked = true;
+
+        let has_gap = std::mem::take(&mut self.replication.has_binlog_gap);
+        if has_gap && is_replaced {
+            self.instance_mut(previous)?.state = InstanceState::Diverged {
+                why: "it went on committing without a binlog".to_string(),
+                may_hold_only_copy: kind.accepts_data_loss(),
+            };
+        } else if has_gap {
+            self.begin_binlog_generation();
+        }
+        Ok(())
+    }
+
+    fn begin_binlog_generation(&mut self) {
+        self.replication.has_binlog_gap = false;
+        self.replication.binlog_generation = self.replication.binlog_generation.wrapping_add(1);
+        for replica in self.instances.iter_mut().skip(1) {
+            replica.acknowledges = false;
+            let is_quarantined = matches!(replica.state, InstanceState::Quarantined { .. });
+            if replica.is_active() || is_quarantined {
+                replica.state = InstanceState::Diverged {
+                    why: "the primary's binlog was reset or has a gap".to_string(),
+                    may_hold_only_copy: is_quarantined,
+                };
+            }
+        }
     }
 
     fn change_mut(&mut self) -> Result<&mut PrimaryChange, Rejected> {

@@ -14,6 +14,9 @@ pub const POOL_STATES: [&str; 4] = ["leased", "pipelined", "idle", "waiting"];
 /// Name of the longest time that a session has been idle in its transaction.
 pub const IDLE_TRANSACTION_S: &str = "idle_transaction_s";
 
+/// Name of the number of shards that pass the proxy's health checks.
+pub const SHARDS_UP: &str = "shards_up";
+
 /// Name prefix of the restart counter of a background task that has panicked recently.
 pub const FAILING_TASK: &str = "failing_task_";
 

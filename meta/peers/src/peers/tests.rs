@@ -129,6 +129,7 @@ impl CallHandler for Fake {
             PeerCall::Log(_) => PeerReply::Log(Ok(String::new())),
             PeerCall::KeyUpdate(_) => PeerReply::KeyUpdate(()),
             PeerCall::KeyUpdateEnded(_) => PeerReply::KeyUpdateEnded(()),
+            PeerCall::Heartbeat(_) => PeerReply::Heartbeat(None),
             PeerCall::KeyUpdates(_) => PeerReply::KeyUpdates(Vec::new()),
         };
         Box::pin(async move { result })

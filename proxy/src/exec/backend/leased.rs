@@ -232,6 +232,7 @@ pub(crate) async fn exchange(
     let pool = session.branches.held(shard)?.lease.pool().clone();
     let known_effects = options.known_effects;
     options.may_write = !flags.changes_nothing;
+    options.may_write_with_rows = options.may_write && (flags.changes_rows || flags.stored_code);
     let mut end = relay_on(session, shard, options).await?;
     if known_effects {
         session.branches.held(shard)?.conn()?.mark_state_known();

@@ -99,6 +99,13 @@ pub(crate) async fn relay(
         Box::pin(relay.push_rows(pool)).await?;
     }
     let end = relay.end;
+    let has_changed_rows = match &end.ok {
+        Some(ok) => relay.options.may_write && ok.affected_rows > 0 && !ok.has_only_matched(),
+        None => relay.options.may_write_with_rows,
+    };
+    if has_changed_rows {
+        relay.conn.note_changed_rows();
+    }
     if end.err.is_none()
         && relay.options.may_write
         && !relay.conn.in_transaction

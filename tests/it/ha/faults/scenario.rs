@@ -1,5 +1,11 @@
 //! The faults, and what each must lead to before it is lifted.
 
+mod incidents;
+mod silent;
+
+pub use incidents::Incident;
+pub use silent::SilentFault;
+
 use crate::distributed_txn::atomic::testbed::keys_of;
 use crate::ha::deployment::Deployment;
 use crate::ha::disk::Disk;
@@ -41,10 +47,29 @@ pub enum Fault {
     SlowReplicas,
     KilledProxy,
     FrozenProxy,
+    Silent(SilentFault),
+    Incident(Incident),
 }
 
 impl Fault {
-    pub const ALL: [Fault; 17] = [
+    pub fn all() -> Vec<Fault> {
+        [
+            &Self::OF_HOSTS[..],
+            &SilentFault::ALL.map(Fault::Silent),
+            &Incident::ALL.map(Fault::Incident),
+        ]
+        .concat()
+    }
+
+    pub fn name(self) -> String {
+        match self {
+            Fault::Silent(fault) => format!("{fault:?}"),
+            Fault::Incident(incident) => format!("{incident:?}"),
+            _ => format!("{self:?}"),
+        }
+    }
+
+    const OF_HOSTS: [Fault; 17] = [
         Fault::Kill,
         Fault::Freeze,
         Fault::Partition,
@@ -97,6 +122,8 @@ impl Scenario<'_> {
             Fault::PurgedBinlog => self.purge_binlog().await,
             Fault::BlockedReplica => self.switch_over_past_blocked_replica().await,
             Fault::SlowReplicas => self.switch_over_to_slow_replica().await,
+            Fault::Silent(fault) => self.run_silent(fault).await,
+            Fault::Incident(incident) => self.run_incident(incident).await,
             Fault::KilledProxy => self.signal_leader("-KILL").await,
             Fault::FrozenProxy => self.signal_leader("-STOP").await,
         }
@@ -118,6 +145,38 @@ impl Scenario<'_> {
         let mut client = self.cluster.proxies[0].connect().await;
         run(&mut client, &["USE bank"]).await;
         client
+    }
+
+    /// Runs statements as the DBA of a server, without logging them. The leader may undo a step meanwhile.
+    async fn administer(&mut self, member: usize, sql: &str) {
+        let host = &*self.member(member);
+        eventually(sql, async || {
+            let unlogged = format!("SET sql_log_bin = 0, lock_wait_timeout = 5; {sql}");
+            let done = host.connect_as_root().await.query_drop(unlogged).await;
+            done.inspect_err(|error| println!("{error}")).is_ok()
+        })
+        .await;
+    }
+
+    fn by_flavor<T>(&self, mariadb: T, mysql: T) -> T {
+        if self.is_mysql { mysql } else { mariadb }
+    }
+
+    /// Waits for an alert that has `text`, and that names s1 or one of its instances.
+    async fn until_alert(&self, text: &str) {
+        eventually(&format!("an alert says: {text}"), async || {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            let list = self
+                .cluster
+                .try_json(&["alert", "list"])
+                .await
+                .unwrap_or_default();
+            let mut firing = list["firing"].as_array().into_iter().flatten();
+            firing.any(|alert| {
+                alert["subject"].to_string().contains(" s1") && alert.to_string().contains(text)
+            })
+        })
+        .await;
     }
 
     async fn first_commit(&self) -> Duration {

@@ -40,6 +40,8 @@ pub(crate) struct RelayOptions<'a> {
     pub status_cleared: u16,
     /// The statement may write, so its success outside a transaction may report a commit.
     pub may_write: bool,
+    /// A result set may come with changed rows, as with RETURNING.
+    pub may_write_with_rows: bool,
     /// The part of the client's response to produce.
     pub part: Part,
     /// Warning count of the preceding parts.
@@ -64,6 +66,7 @@ impl Default for RelayOptions<'_> {
             status_set: 0,
             status_cleared: 0,
             may_write: false,
+            may_write_with_rows: false,
             part: Part::Whole,
             warnings_before: 0,
             columns: None,

@@ -1,0 +1,175 @@
+//! Faults from the trackers of other failover tools. Each heals, or raises an alert that names the shard.
+
+use super::Scenario;
+use super::silent::kill_sessions;
+use crate::harness::wait::eventually;
+use mysql_async::prelude::Queryable;
+use std::time::Duration;
+
+/// The accounts and sessions of the proxies' clients, without those of replicas.
+const OF_PROXIES: &str = "user RLIKE '^shardwright_[0-9]'";
+
+/// A fault of the primary, unless its name says otherwise.
+#[derive(Debug, Clone, Copy)]
+pub enum Incident {
+    /// openark/orchestrator#1015.
+    TooManyConnections,
+    /// openark/orchestrator#1197.
+    ReadOnly,
+    /// openark/orchestrator#995. MariaDB has no such mode, so the proxies' accounts are locked there.
+    OfflineMode,
+    /// percona/orchestrator#100: more acknowledgements are required than replicas exist. MariaDB has no
+    /// such setting, so it gets a short semi-sync timeout.
+    SemiSyncSetting,
+    /// openark/orchestrator#1298.
+    LeftoverSource,
+    /// openark/orchestrator#1050.
+    DuplicateServerId,
+    /// vitessio/vitess#21092: the primary dies while a replica cannot apply what it has acknowledged.
+    BrokenApplier,
+    /// vitessio/vitess#19223.
+    RepointedReplica,
+    /// planetscale/vitess-operator#634.
+    ResetReplica,
+    /// vitessio/vitess#16724.
+    ErrantReplica,
+}
+
+impl Incident {
+    pub const ALL: [Self; 10] = [
+        Self::TooManyConnections,
+        Self::ReadOnly,
+        Self::OfflineMode,
+        Self::SemiSyncSetting,
+        Self::LeftoverSource,
+        Self::DuplicateServerId,
+        Self::BrokenApplier,
+        Self::RepointedReplica,
+        Self::ResetReplica,
+        Self::ErrantReplica,
+    ];
+}
+
+impl Scenario<'_> {
+    pub(super) async fn run_incident(&mut self, incident: Incident) -> Duration {
+        match incident {
+            Incident::TooManyConnections => self.exhaust_connections().await,
+            Incident::ReadOnly => self.administer(0, "SET GLOBAL read_only = ON").await,
+            Incident::OfflineMode => return self.take_offline().await,
+            Incident::SemiSyncSetting => self.change_semi_sync().await,
+            Incident::LeftoverSource => {
+                self.repoint(0, 1).await;
+                self.switch_over().await;
+            }
+            Incident::DuplicateServerId => {
+                let [own, other] = [1, 2]
+                    .map(|member| format!("SET GLOBAL server_id = {}", 10 + self.members[member]));
+                self.administer(1, &format!("STOP REPLICA; {other}; START REPLICA"))
+                    .await;
+                self.until_alert("make it unique").await;
+                self.administer(1, &format!("STOP REPLICA; {own}; START REPLICA"))
+                    .await;
+            }
+            Incident::BrokenApplier => return self.break_applier().await,
+            Incident::RepointedReplica => self.repoint(1, 2).await,
+            Incident::ResetReplica => self.administer(1, "STOP REPLICA; RESET REPLICA ALL").await,
+            Incident::ErrantReplica => self.add_errant_transaction().await,
+        }
+        self.first_commit().await
+    }
+
+    async fn write_on(&mut self, member: usize, sql: &str) {
+        let unprotect = self.by_flavor("", "SET GLOBAL super_read_only = OFF;");
+        self.administer(member, &format!("{unprotect} {sql}")).await;
+    }
+
+    async fn repoint(&mut self, member: usize, source: usize) {
+        let change = self.by_flavor("MASTER TO MASTER_HOST", "REPLICATION SOURCE TO SOURCE_HOST");
+        let source = &self.member(source).address;
+        let sql = format!("STOP REPLICA; CHANGE {change} = '{source}'; START REPLICA");
+        self.administer(member, &sql).await;
+    }
+
+    async fn exhaust_connections(&mut self) {
+        let mut holders = Vec::new();
+        for _ in 0..12 {
+            holders.push(self.member(0).connect_as_root().await);
+        }
+        let root = &mut holders[0];
+        root.query_drop("SET GLOBAL max_connections = 10")
+            .await
+            .unwrap();
+        kill_sessions(root, OF_PROXIES).await;
+        self.until_alert("CommitsStalled").await;
+        assert_eq!(self.primary().await, self.members[0]);
+        root.query_drop("SET GLOBAL max_connections = DEFAULT")
+            .await
+            .unwrap();
+    }
+
+    async fn take_offline(&mut self) -> Duration {
+        let lock = |state: &str| {
+            format!(
+                "UPDATE mysql.global_priv SET priv = JSON_SET(priv, '$.account_locked', {state}) \
+             WHERE {OF_PROXIES}; FLUSH PRIVILEGES"
+            )
+        };
+        let [offline, online] = ["TRUE", "FALSE"]
+            .map(|state| self.by_flavor(lock(state), format!("SET GLOBAL offline_mode = {state}")));
+        self.administer(0, &offline).await;
+        kill_sessions(&mut self.member(0).connect_as_root().await, OF_PROXIES).await;
+        let outage = self.first_commit().await;
+        self.administer(0, &online).await;
+        outage
+    }
+
+    async fn change_semi_sync(&mut self) {
+        if self.is_mysql {
+            let require =
+                |count| format!("SET GLOBAL rpl_semi_sync_source_wait_for_replica_count = {count}");
+            self.administer(0, &require(3)).await;
+            self.until_alert("CommitsStalled").await;
+            self.administer(0, &require(1)).await;
+        } else {
+            self.administer(0, "SET GLOBAL rpl_semi_sync_master_timeout = 1000")
+                .await;
+            eventually("the timeout is restored", async || {
+                let mut primary = self.member(0).connect().await;
+                let timeout = primary
+                    .query_first("SELECT @@rpl_semi_sync_master_timeout")
+                    .await;
+                timeout.is_ok_and(|ms| ms > Some(1_000_u64))
+            })
+            .await;
+        }
+    }
+
+    async fn break_applier(&mut self) -> Duration {
+        self.write_on(1, "RENAME TABLE bank.entries_auto TO bank.misplaced")
+            .await;
+        self.until_alert("ReplicationStopped").await;
+        self.cluster
+            .until("s1", "the replica does not count", |all| {
+                all[1]["acknowledges"] == false
+            })
+            .await;
+        let outage = self.signal_primary("-KILL").await;
+        assert_eq!(self.primary().await, self.members[2]);
+        self.write_on(1, "RENAME TABLE bank.misplaced TO bank.entries_auto")
+            .await;
+        outage
+    }
+
+    async fn add_errant_transaction(&mut self) {
+        self.write_on(
+            1,
+            "SET sql_log_bin = 1; CREATE DATABASE IF NOT EXISTS errant",
+        )
+        .await;
+        self.until_alert("InstanceQuarantined").await;
+        let address = format!("{}:3306", self.member(1).address);
+        self.cluster
+            .ctl(&["instance", "rebuild", &address, "--no-wait"])
+            .await;
+    }
+}

@@ -1,0 +1,190 @@
+//! Faults during which no server reports an error.
+
+use super::Scenario;
+use crate::ha::hosts::network;
+use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use std::time::{Duration, Instant};
+
+/// A fault of the primary, unless its name says otherwise.
+#[derive(Debug, Clone, Copy)]
+pub enum SilentFault {
+    /// A rotation fails. MariaDB goes on without a binlog, and MySQL aborts.
+    ClosedBinlog,
+    ResetBinlog,
+    /// The primary is killed after a replica has had a filter.
+    FilteredReplica,
+    /// Only the replicas reach it.
+    Firewall,
+    /// With `without_replica = wait`, an account changes while the replicas are away.
+    StrandedGrant,
+    /// A switchover and a crash, with one event enabled and one disabled.
+    Events,
+}
+
+impl SilentFault {
+    pub const ALL: [Self; 6] = [
+        Self::ClosedBinlog,
+        Self::ResetBinlog,
+        Self::FilteredReplica,
+        Self::Firewall,
+        Self::StrandedGrant,
+        Self::Events,
+    ];
+}
+
+/// Kills the sessions that meet a condition on the process list.
+pub(super) async fn kill_sessions(root: &mut Conn, condition: &str) {
+    let sessions = format!("SELECT id FROM information_schema.processlist WHERE {condition}");
+    for id in root.query::<u64, _>(sessions).await.unwrap() {
+        let _ = root.query_drop(format!("KILL {id}")).await;
+    }
+}
+
+impl Scenario<'_> {
+    pub(super) async fn run_silent(&mut self, fault: SilentFault) -> Duration {
+        match fault {
+            SilentFault::ClosedBinlog => self.close_binlog().await,
+            SilentFault::ResetBinlog => self.reset_binlog().await,
+            SilentFault::FilteredReplica => self.filter_replica().await,
+            SilentFault::Firewall => {
+                let proxies = Vec::from_iter(
+                    self.cluster
+                        .proxies
+                        .iter()
+                        .map(|proxy| proxy.address.clone()),
+                );
+                network(&["cut", &self.member(0).address, &proxies.join(" ")]);
+                self.failover().await
+            }
+            SilentFault::StrandedGrant => self.strand_grant().await,
+            SilentFault::Events => self.move_events().await,
+        }
+    }
+
+    async fn close_binlog(&mut self) -> Duration {
+        let mut root = self.member(0).connect_as_root().await;
+        self.member(0).limit_files(3);
+        root.query_drop("FLUSH BINARY LOGS").await.unwrap_err();
+        self.member(0).limit_files(1_024);
+        let outage = self.failover().await;
+        if !self.is_mysql {
+            self.until_alert("restart its server").await;
+        }
+        self.member(0).kill();
+        outage
+    }
+
+    async fn reset_binlog(&mut self) -> Duration {
+        let began = Instant::now();
+        self.administer(
+            0,
+            self.by_flavor("RESET MASTER", "RESET BINARY LOGS AND GTIDS"),
+        )
+        .await;
+        self.cluster
+            .until("s1", "a replica is given up", |all| {
+                all.iter().any(|i| i["state"] != "active")
+            })
+            .await;
+        self.first_commit().await;
+        let outage = began.elapsed();
+        self.cluster.repair().await;
+        assert_eq!(self.primary().await, self.members[0]);
+        // The audit then reads a rebuilt server.
+        self.switch_over().await;
+        outage
+    }
+
+    async fn filter_replica(&mut self) -> Duration {
+        let filter = self.by_flavor(
+            "STOP REPLICA; SET GLOBAL replicate_wild_ignore_table = 'bank.%'",
+            "STOP REPLICA SQL_THREAD; CHANGE REPLICATION FILTER REPLICATE_WILD_IGNORE_TABLE = ('bank.%')",
+        );
+        self.administer(1, &format!("{filter}; START REPLICA"))
+            .await;
+        self.until_alert("remove replicate_wild_ignore_table").await;
+        self.cluster
+            .until("s1", "the replica does not count", |all| {
+                all[1]["acknowledges"] == false
+            })
+            .await;
+        let outage = self.signal_primary("-KILL").await;
+        assert_eq!(self.primary().await, self.members[2]);
+        // The restart removes the filter.
+        self.member(1).kill();
+        outage
+    }
+
+    async fn strand_grant(&mut self) -> Duration {
+        let policy = |value| ["settings", "set", "without_replica", value];
+        self.cluster.ctl(&policy("wait")).await;
+        let mut root = self.member(0).connect_as_root().await;
+        self.member(1).signal("-STOP");
+        self.member(2).signal("-STOP");
+        kill_sessions(&mut root, "command LIKE 'Binlog Dump%'").await;
+        let create = format!("CREATE USER u{}", meta_client::clock::now_ms());
+        let stranded = tokio::spawn(async move { root.query_drop(create).await });
+        self.until_alert("CommitsStalled").await;
+        self.member(1).signal("-CONT");
+        self.member(2).signal("-CONT");
+        let outage = self.first_commit().await;
+        stranded.abort();
+        if self.primary().await != self.members[0] {
+            // Without SUPER, only a restart frees the old primary.
+            self.member(0).kill();
+        }
+        self.cluster.ctl(&policy("continue")).await;
+        outage
+    }
+
+    async fn move_events(&mut self) -> Duration {
+        for member in 0..self.members.len() {
+            self.administer(member, "SET GLOBAL event_scheduler = ON")
+                .await;
+        }
+        let setup = [
+            "CREATE TABLE runs (id SERIAL PRIMARY KEY, name CHAR(9))",
+            "CREATE EVENT running ON SCHEDULE EVERY 1 SECOND DO INSERT INTO runs (name) VALUES ('running')",
+            "CREATE EVENT stopped ON SCHEDULE EVERY 1 SECOND DISABLE \
+             DO INSERT INTO runs (name) VALUES ('stopped')",
+        ];
+        run(&mut self.client().await, &setup).await;
+        self.switch_over().await;
+        self.until_event_runs().await;
+        assert_eq!(self.cluster.repair().await, 0);
+        self.members = self.cluster.members("s1").await;
+        let outage = self.signal_primary("-KILL").await;
+        self.until_event_runs().await;
+        let mut client = self.client().await;
+        let names: Vec<String> = client
+            .query("SELECT DISTINCT name FROM runs")
+            .await
+            .unwrap();
+        assert_eq!(names, ["running"]);
+        run(
+            &mut client,
+            &[
+                "DROP EVENT running",
+                "DROP EVENT stopped",
+                "DROP TABLE runs",
+            ],
+        )
+        .await;
+        outage
+    }
+
+    async fn until_event_runs(&self) {
+        let mut client = self.client().await;
+        let mut count = async || {
+            client
+                .query_first::<u32, _>("SELECT COUNT(*) FROM runs")
+                .await
+                .unwrap()
+        };
+        let before = count().await;
+        eventually("the event runs", async || count().await > before).await;
+    }
+}
