@@ -262,7 +262,10 @@ fn describe_divergence(set: &ReplicaSet<'_>, replica: &Instance, rebuild: &str) 
             why,
             may_hold_only_copy,
         } => (why.clone(), *may_hold_only_copy),
-        InstanceState::Active if set.shard.is_managed() => (set.divergence(replica)?, false),
+        InstanceState::Active if set.shard.is_managed() => {
+            let is_clean = set.errant(replica).is_some_and(|errant| errant.is_empty());
+            (set.divergence(replica)?, !is_clean)
+        }
         _ => return None,
     };
     let then = format!("run {rebuild} unless that starts by itself");

@@ -38,7 +38,10 @@ impl FailoverMachine {
             .iter()
             .filter(|replica| replica.is_active());
         active.find_map(|replica| {
-            let cause = set.divergence(replica)?;
+            // A replica of an earlier primary may have commits that this one lacks. A quarantine keeps those.
+            set.reported(replica)?.source_if(shard.primary())?;
+            let is_clean = set.errant(replica).is_none_or(|errant| errant.is_empty());
+            let cause = set.divergence(replica).filter(|_| is_clean)?;
             let why = format!("instance {} has diverged: {cause}", replica.name);
             Some(NextStep::Record(
                 LeaderStep::Diverge(replica.id, cause),

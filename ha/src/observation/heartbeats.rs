@@ -74,8 +74,9 @@ impl<'a> ReplicaSet<'a> {
             .reported(replica)
             .filter(|_| replica.id != self.shard.primary().id)?;
         // A primary that logs nothing would make every replica look incomplete.
-        let has_skipped =
-            self.heartbeat_on(replica) == Some(HeartbeatState::Skipped) && self.primary().is_some();
+        let has_skipped = self.heartbeat_on(replica) == Some(HeartbeatState::Skipped)
+            && self.primary().is_some()
+            && status.replicates_from(self.shard.primary());
         if let Some(name) = status
             .lossy_settings
             .first()

@@ -286,3 +286,21 @@ fn a_stranded_heartbeat_blocks_no_failover() {
     world.servers.is_idle = false;
     assert!(world.survives_loss_of_primary());
 }
+
+#[test]
+fn divergence_does_not_release_errant_transactions_for_a_rebuild() {
+    let mut world = World::protected(0);
+    for other in [1, 2, PROXY] {
+        world.servers.cut(0, other);
+    }
+    world.can_save = false;
+    assert!(world.commits_resume());
+    world.servers.all[0]
+        .misbehaviors
+        .insert(Misbehavior::StopsLogging);
+    world.servers.heal();
+    world.run_rounds(MOMENTS);
+    world.servers.all[0].misbehaviors.clear();
+    world.run_rounds(ROUNDS);
+    assert_eq!(world.rebuilds, 0);
+}
