@@ -110,8 +110,8 @@ pub struct ServerConn {
     pub(crate) may_hold_stray_locks: bool,
     /// True if the session state changed in an untracked way.
     state_changed: bool,
-    /// True if the pending request runs no user-defined stored programs.
-    runs_no_code: bool,
+    /// Whether the pending request may run user-defined stored programs; `None` if that was not declared.
+    may_run_code: Option<bool>,
     /// True if the pending request is known not to change session state.
     leaves_session: bool,
     /// True if session tracking reports every changed variable by name.
@@ -278,7 +278,7 @@ impl ServerConn {
             is_autocommit: true,
             may_hold_stray_locks: false,
             state_changed: false,
-            runs_no_code: false,
+            may_run_code: None,
             leaves_session: false,
             tracks_all_variables: logged_in.tracks_all_variables,
             objects_created: 0,
@@ -479,7 +479,11 @@ impl ServerConn {
     /// flag alone may refer only to the database or, on MySQL, the transaction.
     pub fn note_changes(&mut self, status: u16, state: &[u8]) {
         self.note_gtid(status, state);
-        let runs_no_code = std::mem::take(&mut self.runs_no_code);
+        let runs_no_code = match self.may_run_code.take() {
+            Some(may_run) => !may_run,
+            // The GTID of a commit brings along what earlier responses had no room for.
+            None => wire::session_state::has_gtid(state),
+        };
         let leaves_session = std::mem::take(&mut self.leaves_session);
         if status & wire::caps::SERVER_SESSION_STATE_CHANGED != 0 && !leaves_session {
             // After a result set, such as that of RETURNING, the flag comes without details.
@@ -496,7 +500,7 @@ impl ServerConn {
     /// Declares whether the last queued request may run user-defined stored programs. The proxy's own
     /// triggers change no session state, but the server reports the temporary switch to their database.
     pub fn expect_code(&mut self, may_run: bool) {
-        self.runs_no_code = !may_run;
+        self.may_run_code = Some(may_run);
     }
 
     /// Declares that the last queued request changes no session state. After a result set, a server flags a

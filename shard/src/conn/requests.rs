@@ -99,6 +99,7 @@ impl ServerConn {
         self.dirty = true;
         // The flag applied to the previous request, which may have failed without clearing it.
         self.leaves_session = false;
+        self.may_run_code.take_if(|may_run| *may_run);
         self.calls.iter_mut().for_each(CallTimer::on_request);
         // A pooled connection serves clients, whichever task has opened it.
         if let Some(meter) = &mut self.meter

@@ -339,7 +339,9 @@ pub(crate) async fn query_rows(
     sql: &str,
 ) -> Result<ResultSet, ExecError> {
     let query = async |conn: &mut ServerConn| {
-        let result = result_of(conn, sql.as_bytes()).await;
+        // ANALYZE TABLE is logged, and MariaDB flags its GTID as a change of the session.
+        let read = async |conn: &mut ServerConn| result_of(conn, sql.as_bytes()).await;
+        let result = conn.ignoring_state_changes(read).await;
         conn.note_possible_locks();
         result
     };
