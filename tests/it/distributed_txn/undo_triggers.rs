@@ -234,7 +234,7 @@ async fn table_whose_trigger_parsing_was_killed_recovers() {
         .unwrap();
     let mut victim = connect(shared().shard_port).await;
     let mut killer = connect(shared().shard_port).await;
-    let body = "SET z = 1 + 2 + 3; ".repeat(5_000);
+    let body = "SET z = 1 + 2 + 3; ".repeat(1_000);
     let trigger = format!(
         "CREATE TRIGGER {db}.slow AFTER INSERT ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END"
     );
@@ -261,7 +261,8 @@ async fn table_whose_trigger_parsing_was_killed_recovers() {
 
 /// Runs `statement` while `shard` caches table `t` in that state, and checks that no other trigger is lost.
 async fn assert_keeps_unparsed_triggers(c: &mut Conn, shard: &mut Conn, db: &str, statement: &str) {
-    let body = "SET z = 1 + 2 + 3; ".repeat(5_000);
+    // Whoever opens the table holds its metadata lock while it parses this, so more would starve `statement`.
+    let body = "SET z = 1 + 2 + 3; ".repeat(500);
     for name in ["slow", "later"] {
         let trigger = format!(
             "CREATE TRIGGER {db}.{name} AFTER DELETE ON {db}.t FOR EACH ROW BEGIN DECLARE z INT; {body} END"
@@ -269,7 +270,7 @@ async fn assert_keeps_unparsed_triggers(c: &mut Conn, shard: &mut Conn, db: &str
         shard.query_drop(trigger).await.unwrap();
     }
     run(shard, &[&format!("FLUSH LOCAL TABLES {db}.t")]).await;
-    let interrupted = format!("SET STATEMENT max_statement_time = 0.005 FOR SELECT * FROM {db}.t");
+    let interrupted = format!("SET STATEMENT max_statement_time = 0.001 FOR SELECT * FROM {db}.t");
     let _ = shard.query_drop(interrupted).await;
     run(c, &[statement]).await;
     let show = ["slow", "later"].map(|name| format!("SHOW CREATE TRIGGER {db}.{name}"));
