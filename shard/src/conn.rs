@@ -88,6 +88,9 @@ pub struct ServerConn {
     clock_is_set: bool,
     /// How the current transaction was started.
     pub(crate) begun: TransactionKind,
+    /// True while the server may apply one transaction's isolation level or access mode to the next. Only
+    /// COMMIT and ROLLBACK are sure to clear them; a deadlock, for one, does not.
+    pub(crate) has_characteristics: bool,
     /// True while the undo log records changes as relative updates (deltas).
     pub(crate) relative_updates: bool,
     /// The write step of the changes since the last marker, while the change stream is on.
@@ -270,6 +273,7 @@ impl ServerConn {
             relative_updates: false,
             write_step: None,
             has_logged_change: false,
+            has_characteristics: false,
             has_roles: false,
             needs_temporary_role: false,
             role: None,
@@ -564,6 +568,7 @@ impl ServerConn {
     pub(crate) fn is_reusable(&self) -> bool {
         !self.dirty
             && !self.in_transaction
+            && !self.has_characteristics
             && !self.may_hold_stray_locks()
             && !self.state_changed
             && !self.begun.is_distributed()

@@ -123,9 +123,6 @@ pub(crate) struct Branch {
     pub has_only_variables: bool,
     /// Lower-case names of the SQL prepared statements on this connection.
     pub prepared_names: Vec<String>,
-    /// SET TRANSACTION was sent for a statement outside a transaction. If that statement started none, the
-    /// server applies it to the next transaction.
-    has_next: bool,
     /// The session has not run a statement here yet, so the diagnostics area belongs to another session.
     is_new: bool,
     /// The connection's status counters when counting began for this session.
@@ -154,7 +151,7 @@ impl Drop for Branch {
     /// Discards a connection with a transaction, lock or temporary table, which must never serve another
     /// session.
     fn drop(&mut self) {
-        if self.open || self.has_next || !self.pins.is_empty() {
+        if self.open || !self.pins.is_empty() {
             self.lease.discard();
         }
     }
@@ -175,7 +172,6 @@ impl Branch {
             lock_names: LockNames::default(),
             has_only_variables: false,
             prepared_names: Vec::new(),
-            has_next: false,
             is_new: true,
             counted_before: None,
             user_permit: None,
@@ -334,7 +330,6 @@ impl Branch {
                 }
                 _ => conn.plan_transaction(next, open.map(|o| o.begin), savepoints),
             }
-            self.has_next |= open.is_none() && next.is_some();
             self.wrote = false;
             self.written = TableBits::default();
             self.has_locked = false;

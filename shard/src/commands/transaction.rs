@@ -93,7 +93,9 @@ impl NextTransaction {
 impl ServerConn {
     /// Clears the characteristics set by SET TRANSACTION. No transaction may be open.
     pub async fn forget_next_transaction(&mut self) -> Result<(), ShardError> {
-        self.run_internal("COMMIT").await.map(drop)
+        self.run_internal("COMMIT").await?;
+        self.has_characteristics = false;
+        Ok(())
     }
 
     /// Fails with the server's error if the quoted `table` cannot be written now, as in a READ ONLY
@@ -116,12 +118,16 @@ impl ServerConn {
         self.write_step = None;
         self.has_logged_change = false;
         if let Some(next) = next {
-            self.plan(Section::Transaction, &next.sql(), Effect::Done);
+            self.plan(Section::Transaction, &next.sql(), Effect::Characteristics);
         }
         let Some(begin) = begin else {
             return;
         };
-        self.plan(Section::Transaction, begin.sql(), Effect::Done);
+        let effect = match begin.read_only {
+            Some(_) => Effect::Characteristics,
+            None => Effect::Done,
+        };
+        self.plan(Section::Transaction, begin.sql(), effect);
         for name in savepoints {
             self.plan_transaction_savepoint(name);
         }
@@ -191,6 +197,7 @@ impl ServerConn {
             .await?;
         let done = response.err.map_or(Ok(()), Err);
         if done.is_ok() {
+            self.has_characteristics = false;
             self.confirm_commit().await?;
         }
         if std::mem::take(&mut self.begun).is_xa() && done.is_err() {
@@ -235,6 +242,7 @@ impl ServerConn {
         if self.send_planned().await.is_ok() {
             self.dirty = false;
             self.in_transaction = false;
+            self.has_characteristics = false;
         }
     }
 
@@ -278,6 +286,7 @@ impl ServerConn {
             .await?;
         self.check_response(response)?;
         self.begun = TransactionKind::Local;
+        self.has_characteristics = false;
         Ok(())
     }
 

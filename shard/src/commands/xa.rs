@@ -160,7 +160,10 @@ impl ServerConn {
         self.confirm_commit().await?;
         self.begun = match std::mem::take(&mut self.begun) {
             TransactionKind::Xa(xid) => TransactionKind::Prepared(xid),
-            TransactionKind::UndoLogged(_) => TransactionKind::Local,
+            TransactionKind::UndoLogged(_) => {
+                self.has_characteristics = false;
+                TransactionKind::Local
+            }
             other => other,
         };
         Ok(())

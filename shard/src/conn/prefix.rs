@@ -278,6 +278,7 @@ impl ServerConn {
             }
             Effect::Role(role) => self.role = role,
             Effect::Clock { is_set } => self.clock_is_set = is_set,
+            Effect::Characteristics => self.has_characteristics = true,
             Effect::Branch(xid) => self.begun = TransactionKind::Xa(xid),
             Effect::UndoLogged(gid) => self.begun = TransactionKind::UndoLogged(gid),
             Effect::RelativeUpdates(relative_updates) => self.relative_updates = relative_updates,

@@ -21,6 +21,8 @@ pub(crate) enum Effect {
     Role(Option<Rc<str>>),
     /// The timestamp is fixed, or runs normally again.
     Clock { is_set: bool },
+    /// The next or open transaction gets its own isolation level or access mode.
+    Characteristics,
     /// The transaction is the XA branch with this xid.
     Branch(Rc<str>),
     /// Changes are undo-logged under this transaction id.

@@ -357,6 +357,35 @@ async fn rand_seeds_do_not_leak_between_sessions() {
     .await;
 }
 
+/// A server keeps the characteristics of a deadlock victim for the connection's next transaction.
+#[tokio::test]
+async fn characteristics_of_a_deadlock_victim_reach_no_other_session() {
+    let (mut victim, db) = database().await;
+    let mut winner = connect(shared().shard_port).await;
+    let share = |id| format!("SELECT v FROM s WHERE id = {id} LOCK IN SHARE MODE");
+    let update = |id| format!("UPDATE {db}.s SET v = v + 1 WHERE id = {id}");
+    let setup = [
+        "CREATE TABLE s (id INT PRIMARY KEY, v INT) SHARD BY SINGLE ON s1",
+        "INSERT INTO s VALUES (1, 0), (2, 0)",
+        "START TRANSACTION READ ONLY",
+        &share(1),
+    ];
+    run(&mut victim, &setup).await;
+    run(&mut winner, &["BEGIN", &update(2)]).await;
+    let (lost, won) = tokio::join!(victim.query_drop(share(2)), winner.query_drop(update(1)));
+    won.unwrap();
+    assert!(lost.unwrap_err().to_string().contains("1213"));
+    run(&mut winner, &["COMMIT"]).await;
+    // One of these shares the victim's worker, and so its pool.
+    for _ in 0..8 {
+        run(
+            &mut connect(shared().port).await,
+            &[&format!("USE {db}"), &update(1)],
+        )
+        .await;
+    }
+}
+
 /// State that a statement leaves on a server connection does not leak to other sessions.
 #[tokio::test]
 async fn connection_state_does_not_leak_between_sessions() {
