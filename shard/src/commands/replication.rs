@@ -86,6 +86,7 @@ impl ServerConn {
         self.require_writable().await?;
         if crate::account::changes_accounts(sql) {
             self.await_replica().await?;
+            return self.run_logged(sql).await;
         }
         self.run(sql).await
     }

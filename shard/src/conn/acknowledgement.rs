@@ -31,7 +31,7 @@ impl ServerConn {
 
     async fn resolve_doubt(&mut self, priority: Priority) -> Result<(), ShardError> {
         let may_lack_acknowledgement = self.term.semi_sync().doubts(self.requested_at);
-        if let Err(error) = self.fetch_postponed_gtid().await {
+        if let Err(error) = self.fetch_binlog_evidence().await {
             return Err(self.unconfirmed(error.to_string()));
         }
         if may_lack_acknowledgement || self.lacks_gtid() {

@@ -92,7 +92,10 @@ impl DdlExecutor<'_> {
         loop {
             self.plan_clock(conn);
             let ending = cancel_on.on(login.clone(), conn.thread_id);
-            match ending.wait(self.io, &self.client.info, conn.run(sql)).await {
+            match ending
+                .wait(self.io, &self.client.info, conn.run_logged(sql))
+                .await
+            {
                 Err(ShardError::Server { err, .. })
                     if err.code == ER_LOCK_WAIT_TIMEOUT
                         && self.pause_before_retry(backoff.next_pause()).await => {}
@@ -284,7 +287,9 @@ impl DdlExecutor<'_> {
         self.apply_session(conn).await?;
         self.plan_clock(conn);
         let ending = cancel_on.on(pool.login.with_account(conn.class.account), conn.thread_id);
-        let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run_logged(sql))
+            .await;
         // DROP DATABASE may have dropped the current database.
         conn.dirty |= response.is_err();
         let done = with_warnings(conn, response?.ok).await;
@@ -333,7 +338,9 @@ impl DdlExecutor<'_> {
             conn.plan_clock(time);
         }
         let ending = cancel_on.on(login, conn.thread_id);
-        let response = ending.wait(self.io, &self.client.info, conn.run(sql)).await;
+        let response = ending
+            .wait(self.io, &self.client.info, conn.run_logged(sql))
+            .await;
         with_warnings(conn, response?.ok).await
     }
 }

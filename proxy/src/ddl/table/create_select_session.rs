@@ -115,7 +115,7 @@ async fn run_query(
     branch
         .conn()?
         .plan_last_insert_id(session.client.last.insert_id);
-    let ok = leased::run_command(session, owner, async |conn| conn.run(text).await)
+    let ok = leased::run_command(session, owner, async |conn| conn.run_logged(text).await)
         .await
         .map(|a| a.ok.unwrap_or_default());
     let warnings = diagnostics::fetch(session.branches.held(owner)?.idle_conn()?).await?;

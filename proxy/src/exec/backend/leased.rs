@@ -6,7 +6,7 @@ use super::clock::common_time;
 use super::cursor::{close_cursor, note_cursor};
 use super::insert_id;
 use super::logged_change;
-use super::relay::{RelayEnd, RelayError, RelayOptions, relay};
+use super::relay::{RelayEnd, RelayError, RelayOptions, Writes, relay};
 use super::request::{Request, prepare_each};
 use crate::exec::Run;
 use crate::exec::session_state::{session_functions, state_changes, user_variables};
@@ -231,8 +231,7 @@ pub(crate) async fn exchange(
     let started = Instant::now();
     let pool = session.branches.held(shard)?.lease.pool().clone();
     let known_effects = options.known_effects;
-    options.may_write = !flags.changes_nothing;
-    options.may_write_with_rows = options.may_write && (flags.changes_rows || flags.stored_code);
+    options.writes = Writes::of(flags);
     let mut end = relay_on(session, shard, options).await?;
     if known_effects {
         session.branches.held(shard)?.conn()?.mark_state_known();

@@ -7,7 +7,7 @@ mod options;
 mod packets;
 mod rows;
 
-pub(crate) use options::{Part, RelayEnd, RelayOptions};
+pub(crate) use options::{Part, RelayEnd, RelayOptions, Writes};
 
 use self::packets::{PassError, pass};
 use crate::registry::{Kill, SessionInfo};
@@ -99,15 +99,15 @@ pub(crate) async fn relay(
         Box::pin(relay.push_rows(pool)).await?;
     }
     let end = relay.end;
-    let has_changed_rows = match &end.ok {
-        Some(ok) => relay.options.may_write && ok.affected_rows > 0 && !ok.has_only_matched(),
-        None => relay.options.may_write_with_rows,
-    };
-    if has_changed_rows {
-        relay.conn.note_changed_rows();
+    match (relay.options.writes, &end.ok) {
+        (Writes::Nothing, _) | (Writes::AffectedRows, None) => {}
+        (Writes::AffectedRows | Writes::AffectedOrReturnedRows, Some(ok))
+            if ok.affected_rows == 0 || ok.has_only_matched() => {}
+        (Writes::Transactions, _) => relay.conn.note_unknown_commits(),
+        _ => relay.conn.note_changed_rows(),
     }
     if end.err.is_none()
-        && relay.options.may_write
+        && relay.options.writes != Writes::Nothing
         && !relay.conn.in_transaction
         && let Err(error) = relay.conn.confirm_commit().await
     {

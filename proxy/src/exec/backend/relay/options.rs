@@ -6,6 +6,7 @@ use crate::session::client_io::OutputMark;
 use crate::session::outcome::{Outcome, Path};
 use crate::session::{err_packet, global_lock_error};
 use errors::TransactionError;
+use router::StatementFlags;
 use std::cell::Cell;
 use std::rc::Rc;
 use wire::framer::Expect;
@@ -38,10 +39,8 @@ pub(crate) struct RelayOptions<'a> {
     pub status_set: u16,
     /// Flags to clear in every status.
     pub status_cleared: u16,
-    /// The statement may write, so its success outside a transaction may report a commit.
-    pub may_write: bool,
-    /// A result set may come with changed rows, as with RETURNING.
-    pub may_write_with_rows: bool,
+    /// What the statement's success outside a transaction may have committed.
+    pub writes: Writes,
     /// The part of the client's response to produce.
     pub part: Part,
     /// Warning count of the preceding parts.
@@ -65,8 +64,7 @@ impl Default for RelayOptions<'_> {
             expect: Expect::Result,
             status_set: 0,
             status_cleared: 0,
-            may_write: false,
-            may_write_with_rows: false,
+            writes: Writes::Nothing,
             part: Part::Whole,
             warnings_before: 0,
             columns: None,
@@ -147,5 +145,35 @@ impl RelayEnd {
             outcome.found_rows = Some(self.rows);
         }
         outcome
+    }
+}
+
+/// What a statement may write, and how its response shows that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Writes {
+    Nothing,
+    /// The rows that an OK packet counts.
+    AffectedRows,
+    /// Those, or the rows of a result set, as with RETURNING.
+    AffectedOrReturnedRows,
+    /// Rows that the response does not count, as those of a stored function.
+    Uncounted,
+    /// Any number of transactions.
+    Transactions,
+}
+
+impl Writes {
+    pub(crate) fn of(flags: StatementFlags) -> Self {
+        if flags.changes_nothing {
+            Self::Nothing
+        } else if flags.runs_statements {
+            Self::Transactions
+        } else if flags.changes_rows {
+            Self::AffectedOrReturnedRows
+        } else if flags.stored_code || flags.analyzes_dml {
+            Self::Uncounted
+        } else {
+            Self::AffectedRows
+        }
     }
 }
