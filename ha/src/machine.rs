@@ -13,7 +13,7 @@ mod repair;
 pub use action::{NextStep, ServerAction};
 
 use crate::diagnosis::{PrimaryDiagnosis, describe_failure, diagnose_primary};
-use crate::failover_candidate::failover_obstacle;
+use crate::failover_candidate::{failover_obstacle, members};
 use crate::observation::{ReceiverState, ReplicaSet, StrandedCommits};
 use catalog::InstanceId;
 use catalog::replication::{LeaderStep, PrimaryChangePhase};
@@ -81,6 +81,26 @@ fn is_deadlocked(set: &ReplicaSet<'_>) -> bool {
         && replicas.any(|(replica, status)| {
             replica.is_active() && status.receiver() != ReceiverState::Running
         })
+}
+
+/// Returns the step for a blocked failover: a replica whose applier has stopped may yet become a candidate.
+fn resume_appliers(set: &ReplicaSet<'_>) -> NextStep {
+    let stopped = members(set).into_iter().filter(|(replica, status)| {
+        set.is_trusted(replica)
+            && !status.can_apply_received()
+            && status.receiver() != ReceiverState::Stopped
+            && status
+                .source
+                .as_ref()
+                .is_some_and(|source| source.applier_errno == 0)
+    });
+    let tasks =
+        Vec::from_iter(stopped.map(|(replica, _)| (replica.id, ServerAction::StartApplier)));
+    if tasks.is_empty() {
+        NextStep::Idle
+    } else {
+        NextStep::Run(tasks)
+    }
 }
 
 /// What the failover leader remembers about one shard. A new leader starts with the default.
@@ -205,7 +225,7 @@ impl FailoverMachine {
             }
         };
         if failover_obstacle(set).is_some() {
-            return NextStep::Idle;
+            return resume_appliers(set);
         }
         let why = format!(
             "started a failover of shard {}: {} {state}",

@@ -61,6 +61,8 @@ pub enum ServerAction {
         /// True if the replica acknowledges commits.
         acknowledge: bool,
     },
+    /// Start the applier alone. MariaDB keeps the relay log only if the receiver has not stopped.
+    StartApplier,
     /// Stop receiving and acknowledging. The applier continues.
     StopReceiver,
     /// Like `StopReceiver`, and do not acknowledge if the receiver is started again.
@@ -87,6 +89,7 @@ impl ServerAction {
                 "started its replication, with semi-sync"
             }
             Self::StartReplication { .. } => "started its replication, without semi-sync",
+            Self::StartApplier => "started its applier",
             Self::PrepareForPromotion
             | Self::Disconnect(_)
             | Self::StopReceiver

@@ -59,7 +59,9 @@ impl InstanceConn {
                 self.mark(TermMarker::Primary(term)).await
             }
             ServerAction::Demote(marker) => {
-                self.mark(marker).await?;
+                // Behind a stranded account change this hangs, which must not delay the failover.
+                let marked = tokio::time::timeout(policy.failed_after, self.mark(marker));
+                marked.await.map_err(|_| InstanceError::Timeout)??;
                 self.kill_matching(CLIENTS).await?;
                 self.retire().await
             }
@@ -79,6 +81,7 @@ impl InstanceConn {
                 self.stop_receiver().await?;
                 self.start_replication(acknowledge, policy).await
             }
+            ServerAction::StartApplier => self.run("START REPLICA SQL_THREAD").await,
             ServerAction::StopReceiver => self.stop_receiver().await,
             ServerAction::Mute => {
                 self.stop_receiver().await?;

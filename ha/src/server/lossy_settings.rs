@@ -24,6 +24,7 @@ fn is_lossy(name: &str, value: &str) -> bool {
     ];
     match name {
         "replica_skip_errors" => value != "OFF",
+        "skip_counter" => value != "0",
         "replica_exec_mode" => value != "STRICT",
         "replica_run_triggers_for_rbr" => value != "NO",
         "replica_type_conversions" => value.contains("ALL_LOSSY"),

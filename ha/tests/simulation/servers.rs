@@ -520,6 +520,7 @@ impl Servers {
             ServerAction::StartReplication { acknowledge } => {
                 return server.start_replication(acknowledge);
             }
+            ServerAction::StartApplier => server.is_applying = true,
             ServerAction::StopReceiver if bug == Some(Bug::ReceiverKeepsRunning) => {
                 server.is_reported_stopped = true;
             }

@@ -33,10 +33,12 @@ pub enum Incident {
     ResetReplica,
     /// vitessio/vitess#16724.
     ErrantReplica,
+    /// yoshinorim/mha4mysql-manager#38: the primary dies while no replica's applier runs.
+    StoppedAppliers,
 }
 
 impl Incident {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::TooManyConnections,
         Self::ReadOnly,
         Self::OfflineMode,
@@ -47,6 +49,7 @@ impl Incident {
         Self::RepointedReplica,
         Self::ResetReplica,
         Self::ErrantReplica,
+        Self::StoppedAppliers,
     ];
 }
 
@@ -71,6 +74,7 @@ impl Scenario<'_> {
                     .await;
             }
             Incident::BrokenApplier => return self.break_applier().await,
+            Incident::StoppedAppliers => return self.stop_appliers().await,
             Incident::RepointedReplica => self.repoint(1, 2).await,
             Incident::ResetReplica => self.administer(1, "STOP REPLICA; RESET REPLICA ALL").await,
             Incident::ErrantReplica => self.add_errant_transaction().await,
@@ -78,7 +82,7 @@ impl Scenario<'_> {
         self.first_commit().await
     }
 
-    async fn write_on(&mut self, member: usize, sql: &str) {
+    pub(super) async fn write_on(&mut self, member: usize, sql: &str) {
         let unprotect = self.by_flavor("", "SET GLOBAL super_read_only = OFF;");
         self.administer(member, &format!("{unprotect} {sql}")).await;
     }
@@ -158,6 +162,25 @@ impl Scenario<'_> {
         self.write_on(1, "RENAME TABLE bank.misplaced TO bank.entries_auto")
             .await;
         outage
+    }
+
+    async fn stop_appliers(&mut self) -> Duration {
+        // The leader would start them again at once.
+        self.cluster
+            .proxies
+            .iter()
+            .for_each(|proxy| proxy.signal("-STOP"));
+        for replica in 1..self.members.len() {
+            self.administer(replica, "STOP REPLICA SQL_THREAD").await;
+        }
+        self.administer(0, "SET sql_log_bin = 1; DROP DATABASE IF EXISTS unapplied")
+            .await;
+        self.member(0).kill();
+        self.cluster
+            .proxies
+            .iter()
+            .for_each(|proxy| proxy.signal("-CONT"));
+        self.failover().await
     }
 
     async fn add_errant_transaction(&mut self) {

@@ -7,6 +7,7 @@ use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
 
 /// A fault of the primary, unless its name says otherwise.
 #[derive(Debug, Clone, Copy)]
@@ -16,6 +17,8 @@ pub enum SilentFault {
     ResetBinlog,
     /// The primary is killed after a replica has had a filter.
     FilteredReplica,
+    /// A replica discards rows, and no setting shows it.
+    DiscardingReplica,
     /// Only the replicas reach it.
     Firewall,
     /// With `without_replica = wait`, an account changes while the replicas are away.
@@ -25,10 +28,11 @@ pub enum SilentFault {
 }
 
 impl SilentFault {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::ClosedBinlog,
         Self::ResetBinlog,
         Self::FilteredReplica,
+        Self::DiscardingReplica,
         Self::Firewall,
         Self::StrandedGrant,
         Self::Events,
@@ -49,6 +53,7 @@ impl Scenario<'_> {
             SilentFault::ClosedBinlog => self.close_binlog().await,
             SilentFault::ResetBinlog => self.reset_binlog().await,
             SilentFault::FilteredReplica => self.filter_replica().await,
+            SilentFault::DiscardingReplica => self.discard_rows().await,
             SilentFault::Firewall => {
                 let proxies = Vec::from_iter(
                     self.cluster
@@ -66,15 +71,52 @@ impl Scenario<'_> {
 
     async fn close_binlog(&mut self) -> Duration {
         let mut root = self.member(0).connect_as_root().await;
+        let (call, mut blocker) = self.start_blocked_call().await;
         self.member(0).limit_files(3);
         root.query_drop("FLUSH BINARY LOGS").await.unwrap_err();
         self.member(0).limit_files(1_024);
+        let _ = blocker.query_drop("ROLLBACK").await;
         let outage = self.failover().await;
+        assert!(
+            call.await.unwrap().is_err(),
+            "only its first commit was logged"
+        );
+        run(&mut self.client().await, &["DROP DATABASE steps"]).await;
         if !self.is_mysql {
             self.until_alert("restart its server").await;
         }
         self.member(0).kill();
         outage
+    }
+
+    /// Starts a CALL that has committed once, and does so again when the returned connection rolls back.
+    async fn start_blocked_call(&mut self) -> (JoinHandle<mysql_async::Result<()>>, Conn) {
+        let mut client = self.client().await;
+        let setup = [
+            "CREATE DATABASE steps",
+            "USE steps",
+            "CREATE TABLE done (step INT PRIMARY KEY)",
+            "CREATE PROCEDURE both_steps () BEGIN INSERT INTO done VALUES (1); \
+             INSERT INTO done VALUES (2); END",
+        ];
+        run(&mut client, &setup).await;
+        let mut blocker = self.member(0).connect().await;
+        let mut reader = self.member(0).connect().await;
+        run(
+            &mut blocker,
+            &["BEGIN", "INSERT INTO steps.done VALUES (2)"],
+        )
+        .await;
+        let call = tokio::spawn(async move { client.query_drop("CALL both_steps()").await });
+        eventually("the first step commits", async || {
+            reader
+                .query_first("SELECT step FROM steps.done")
+                .await
+                .unwrap()
+                == Some(1)
+        })
+        .await;
+        (call, blocker)
     }
 
     async fn reset_binlog(&mut self) -> Duration {
@@ -116,6 +158,18 @@ impl Scenario<'_> {
         // The restart removes the filter.
         self.member(1).kill();
         outage
+    }
+
+    async fn discard_rows(&mut self) -> Duration {
+        let install = self.by_flavor("INSTALL SONAME 'ha_blackhole';", "");
+        let discard = format!("{install} ALTER TABLE shardwright_sys.heartbeat ENGINE = BLACKHOLE");
+        self.write_on(1, &discard).await;
+        self.cluster
+            .until("s1", "the replica is given up", |all| {
+                all[1]["state"] != "active"
+            })
+            .await;
+        self.first_commit().await
     }
 
     async fn strand_grant(&mut self) -> Duration {
