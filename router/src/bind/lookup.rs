@@ -35,6 +35,8 @@ struct WantedRows {
 /// The queries that locate and lock the rows of one execution, so that only their shard runs the statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LookupRoute {
+    /// False if the statement is refused unless the lookup finds its rows.
+    pub has_fallback: bool,
     /// The table.
     pub table: Arc<Table>,
     /// The shards that may hold the rows.
@@ -134,13 +136,16 @@ impl RowLookup {
                 // Only a row that moves makes the triggers an obstacle.
                 Err(refusal) => is_trigger_refusal(refusal) && !self.assigned.is_empty(),
             };
-        match is_useful.then(|| self.lookup_route(cx)).flatten() {
+        match is_useful
+            .then(|| self.lookup_route(cx, otherwise.is_ok()))
+            .flatten()
+        {
             Some(route) => Ok(Operator::Lookup(Box::new(route))),
             None => otherwise,
         }
     }
 
-    fn lookup_route(&self, cx: &RouteContext<'_>) -> Option<LookupRoute> {
+    fn lookup_route(&self, cx: &RouteContext<'_>, has_fallback: bool) -> Option<LookupRoute> {
         let args = &cx.args;
         let table = &self.keyed.table;
         let shards = self.keyed.at_least_one(args);
@@ -161,6 +166,7 @@ impl RowLookup {
             .lock
             .map_or(b"FOR UPDATE".to_vec(), |l| l.words(args.text, args.tokens));
         Some(LookupRoute {
+            has_fallback,
             table: table.clone(),
             shards,
             rows: wanted.count,

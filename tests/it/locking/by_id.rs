@@ -234,3 +234,25 @@ async fn undo_log_is_written_when_the_row_is_locked_first() {
     );
     cluster.stop();
 }
+
+#[tokio::test]
+async fn slow_lookup_is_awaited_if_nothing_else_can_run_the_statement() {
+    let cluster = Cluster::start("slow-lookup", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    let setup = [
+        "CREATE DATABASE d",
+        "USE d",
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, k INT NOT NULL, v INT) SHARD BY HASH (k)",
+        "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.v = 0",
+        "INSERT INTO t (id, k) VALUES (1, 9)",
+    ];
+    run(&mut c, &setup).await;
+    let mut blocker = connect(cluster.shard_port).await;
+    run(&mut blocker, &["LOCK TABLES d.t WRITE"]).await;
+    tokio::join!(
+        run(&mut c, &["UPDATE IGNORE t SET k = 9, v = 1 WHERE id = 1"]),
+        run(&mut blocker, &["DO SLEEP(2)", "UNLOCK TABLES"]),
+    );
+    assert_eq!(c.affected_rows(), 1);
+    cluster.stop();
+}

@@ -17,12 +17,16 @@ use crate::session::branches::Branches;
 use crate::session::locked_rows::LockedRow;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::{KeyValue, ShardId};
+use errors::number::ER_LOCK_WAIT_TIMEOUT;
 use router::QueryPlan;
 use router::bind::lookup::LookupRoute;
 use router::plan::global_keys::OwnerHint;
+use std::time::Duration;
 
 /// Savepoint name; unused, because the statement runs in an implicit transaction.
 const SAVEPOINT: &str = "__shardwright_found";
+/// A slow shard must not turn a statement into an unsupported one.
+const WAIT_WITHOUT_FALLBACK: Duration = Duration::from_secs(30);
 const NOT_FOUND: NoResult = NoResult::Declined("the rows were not found on one shard");
 
 impl Execute for LookupRoute {
@@ -210,30 +214,19 @@ async fn find_shard(
         return Ok(None);
     }
     let counted = async {
-        if let Some((shard, select)) = &route.entry {
-            let mut conns = SideConns::of(session, &[*shard], UNCOMMITTED).await?;
-            let conn = conns.server_conn(*shard)?;
-            let (_, entries) = conn.run(select).await?.rows().map_err(|e| conn.broken(e))?;
-            let owner = entries.into_iter().flatten().flatten().map(OwnerHint);
-            let owner = owner.filter_map(|hint| hint.shard(&route.table));
-            return Ok(owner.map(|shard| (shard, 1)).collect());
+        loop {
+            match count_rows(session, route).await {
+                // Side connections wait only a second for a table.
+                Err(ExecError::Server(err))
+                    if err.code == ER_LOCK_WAIT_TIMEOUT && !route.has_fallback => {}
+                counted => return counted,
+            }
         }
-        let mut conns = SideConns::of(session, &route.shards, UNCOMMITTED).await?;
-        for &shard in &route.shards {
-            let conn = conns.server_conn(shard)?;
-            conn.query(route.select.as_bytes()).await?;
-            conn.flush().await?;
-        }
-        let mut found = Vec::new();
-        for &shard in &route.shards {
-            let conn = conns.server_conn(shard)?;
-            let result = conn.read_result().await?;
-            let rows = result.raw_rows().map_err(|e| conn.broken(e))?.1.len();
-            found.extend((rows > 0).then_some((shard, rows)));
-        }
-        Ok::<_, ExecError>(found)
     };
-    let wait = session.worker.shared.pool.probe_wait_ms.millis();
+    let mut wait = session.worker.shared.pool.probe_wait_ms.millis();
+    if !route.has_fallback {
+        wait = wait.max(WAIT_WITHOUT_FALLBACK);
+    }
     let counted = tokio::time::timeout(wait, counted);
     // The statement itself will report any problem with a shard or the table.
     let Ok(Ok(found)) = session.cancellable(counted).await? else {
@@ -243,6 +236,35 @@ async fn find_shard(
         [(shard, rows)] if rows == route.rows => Some(shard),
         _ => None,
     })
+}
+
+/// Returns the number of matching rows on each shard that has any.
+async fn count_rows(
+    session: &Session,
+    route: &LookupRoute,
+) -> Result<Vec<(ShardId, usize)>, ExecError> {
+    if let Some((shard, select)) = &route.entry {
+        let mut conns = SideConns::of(session, &[*shard], UNCOMMITTED).await?;
+        let conn = conns.server_conn(*shard)?;
+        let (_, entries) = conn.run(select).await?.rows().map_err(|e| conn.broken(e))?;
+        let owner = entries.into_iter().flatten().flatten().map(OwnerHint);
+        let owner = owner.filter_map(|hint| hint.shard(&route.table));
+        return Ok(owner.map(|shard| (shard, 1)).collect());
+    }
+    let mut conns = SideConns::of(session, &route.shards, UNCOMMITTED).await?;
+    for &shard in &route.shards {
+        let conn = conns.server_conn(shard)?;
+        conn.query(route.select.as_bytes()).await?;
+        conn.flush().await?;
+    }
+    let mut found = Vec::new();
+    for &shard in &route.shards {
+        let conn = conns.server_conn(shard)?;
+        let result = conn.read_result().await?;
+        let rows = result.raw_rows().map_err(|e| conn.broken(e))?.1.len();
+        found.extend((rows > 0).then_some((shard, rows)));
+    }
+    Ok(found)
 }
 
 /// Locks the rows. Returns true if all are still on the shard and the statement will not move them.
