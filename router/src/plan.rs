@@ -303,6 +303,10 @@ fn statement_flags(
         let triggers = undo_trigger_filter::replaced(ctx.database, text, tokens, ctx.flavor);
         flags.session_values |= !triggers.is_empty();
     }
+    flags.has_triggers = names
+        .tables
+        .iter()
+        .any(|table| !table.definition.triggers.is_empty());
     flags.stored_code = stored_code::may_run(ctx, text, tokens, statement, names, calls);
     let reads = matches!(
         statement,

@@ -72,6 +72,8 @@ pub struct StatementFlags {
     pub sequences: bool,
     /// A procedure, function or trigger may run, and change more session state than the text shows.
     pub stored_code: bool,
+    /// One of its tables has triggers, which may write even if the statement changes no row itself.
+    pub has_triggers: bool,
     /// The stored code is known to leave no session state other than the user variables in the statement.
     pub preserves_session: bool,
     /// Can never modify a row: a query without stored code.

@@ -39,6 +39,7 @@ impl ServerConn {
     /// Like [`Self::note_changed_rows`], for a procedure. Its GTID may be that of any of its commits.
     pub fn note_unknown_commits(&mut self) {
         self.note_changed_rows();
+        self.note_commit_of_changes();
         if self.binlog_evidence.report == GtidReport::Present {
             self.binlog_evidence.report = GtidReport::Absent;
         }
@@ -55,8 +56,8 @@ impl ServerConn {
         self.binlog_evidence.has_ended_changes = true;
     }
 
-    /// Records that the next request writes a row of its own before it commits.
-    pub(crate) fn expect_logged_commit(&mut self) {
+    /// Records that the next request may write, whatever its response counts.
+    pub fn expect_logged_commit(&mut self) {
         self.binlog_evidence.has_open_changes = true;
     }
 

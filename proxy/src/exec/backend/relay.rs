@@ -108,7 +108,7 @@ pub(crate) async fn relay(
     }
     if end.err.is_none()
         && relay.options.writes != Writes::Nothing
-        && !relay.conn.in_transaction
+        && (!relay.conn.in_transaction || relay.options.writes == Writes::Transactions)
         && let Err(error) = relay.conn.confirm_commit().await
     {
         // The packet that reports success has not been flushed yet.

@@ -56,8 +56,12 @@ pub(super) async fn run(
             .plan_last_insert_id(session.client.last.insert_id);
     }
     // The SET may wait for a lock, or sleep.
-    let work =
-        async |conn: &mut ServerConn| exchange(conn, shard, set, flags.sets_last_insert_id).await;
+    let work = async |conn: &mut ServerConn| {
+        if flags.stored_code || flags.sequences {
+            conn.expect_logged_commit();
+        }
+        exchange(conn, shard, set, flags.sets_last_insert_id).await
+    };
     match leased::run_command(session, shard, work).await {
         Ok(Ok(done)) => {
             session.client.last.insert_id = done.insert_id.unwrap_or(session.client.last.insert_id);

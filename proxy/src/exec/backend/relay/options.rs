@@ -156,22 +156,23 @@ pub(crate) enum Writes {
     AffectedRows,
     /// Those, or the rows of a result set, as with RETURNING.
     AffectedOrReturnedRows,
-    /// Rows that the response does not count, as those of a stored function.
+    /// Rows that the response does not count, as those of a stored function, a trigger or a sequence.
     Uncounted,
-    /// Any number of transactions.
+    /// Any number of transactions, also if one is open afterwards.
     Transactions,
 }
 
 impl Writes {
     pub(crate) fn of(flags: StatementFlags) -> Self {
-        if flags.changes_nothing {
+        let may_fire_triggers = flags.changes_rows && flags.has_triggers;
+        if flags.changes_nothing && !flags.sequences {
             Self::Nothing
         } else if flags.runs_statements {
             Self::Transactions
+        } else if flags.stored_code || flags.analyzes_dml || flags.sequences || may_fire_triggers {
+            Self::Uncounted
         } else if flags.changes_rows {
             Self::AffectedOrReturnedRows
-        } else if flags.stored_code || flags.analyzes_dml {
-            Self::Uncounted
         } else {
             Self::AffectedRows
         }
