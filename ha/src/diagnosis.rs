@@ -274,7 +274,9 @@ fn describe_divergence(set: &ReplicaSet<'_>, replica: &Instance, rebuild: &str) 
             "keep the server: it may hold the only copy of acknowledged commits".to_string()
         }
         None => format!("start its server, then {then}"),
-        Some(status) if status.is_binlog_closed => format!("restart its server, then {then}"),
+        Some(status) if status.is_binlog_closed => {
+            format!("restart its server, with log_bin and no binlog filter, then {then}")
+        }
         Some(status) => match status.lossy_settings.first() {
             Some(name) => format!("remove {name}, then {then}"),
             None => then,

@@ -151,7 +151,7 @@ pub struct ServerStatus {
     pub waiting_commits: u64,
     /// Those of them that no replica can acknowledge.
     pub stranded: StrandedCommits,
-    /// True if the server commits without logging.
+    /// True if the server commits without logging, if only in the databases that a binlog filter excludes.
     pub is_binlog_closed: bool,
     /// The settings with which the server, as a replica, skips or alters transactions.
     pub lossy_settings: BTreeSet<String>,
@@ -302,7 +302,9 @@ impl Observations {
         let is_active = status.marker == TermMarker::Primary(shard.term) && status.is_writable;
         let has_outage = is_active && self.heartbeats.outage_of(policy.failed_after).is_some();
         let why = match &self.heartbeats.interruption {
-            _ if status.is_binlog_closed => "its binlog is closed until it restarts".to_string(),
+            _ if status.is_binlog_closed => {
+                "its binlog is closed or filtered until it restarts".to_string()
+            }
             Some(interruption) if has_outage => interruption.why.clone(),
             _ => return,
         };

@@ -122,6 +122,8 @@ pub struct InstanceConn {
     commit_sample: Option<process_list::CommitSample>,
     /// The replication that the last probe or liveness check found.
     last_source: Option<SourceStatus>,
+    /// What the first probe found. Only a restart changes it.
+    has_binlog_filter: Option<bool>,
 }
 
 impl InstanceConn {
@@ -153,6 +155,7 @@ impl InstanceConn {
             has_new_plugins: false,
             commit_sample: None,
             last_source: None,
+            has_binlog_filter: None,
         };
         server
             .run("SET SESSION lock_wait_timeout = 2, autocommit = 1, sql_mode = ''")

@@ -24,15 +24,9 @@ pub(super) async fn check(server: &mut InstanceConn) -> Result<(), BackupError> 
         .iter()
         .filter(|(name, good)| values.get(*name).is_some_and(|value| value != good));
     let mut changes = Vec::from_iter(wrong.map(|(name, good)| format!("set {name} to {good}")));
-    // MySQL before 8.2 has only the old syntax, 8.4 only the new one.
-    let status = match server.rows("SHOW MASTER STATUS").await {
-        Ok(rows) => rows,
-        Err(_) => server.rows("SHOW BINARY LOG STATUS").await?,
-    };
+    let status = server.binlog_status().await?;
     for filter in ["binlog_do_db", "binlog_ignore_db"] {
-        let is_set = status
-            .iter()
-            .any(|row| row.get(filter).is_some_and(|list| !list.is_empty()));
+        let is_set = status.get(filter).is_some_and(|list| !list.is_empty());
         changes.extend(is_set.then(|| format!("remove {filter}")));
     }
     if changes.is_empty() {

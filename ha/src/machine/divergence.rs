@@ -16,7 +16,7 @@ impl FailoverMachine {
         let primary = &shard.primary().name;
         if set.has_unrecorded_gap() {
             let why = format!(
-                "{primary} has closed its binlog, so its commits are no longer acknowledged"
+                "{primary} has a closed or filtered binlog, so its commits are no longer acknowledged"
             );
             return Some(NextStep::Record(LeaderStep::BinlogGap, why));
         }

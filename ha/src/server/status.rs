@@ -4,7 +4,9 @@ use super::{InstanceConn, InstanceError, NamedValues, lossy_settings};
 use crate::observation::{
     BusyReceiver, ReceiverState, ServerStatus, SourceStatus, StrandedCommits,
 };
-use errors::number::{ER_NO_BINARY_LOGGING, ER_UNKNOWN_SYSTEM_VARIABLE};
+use errors::number::{
+    ER_NO_BINARY_LOGGING, ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE,
+};
 use shard::{GtidSet, TermMarker};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
@@ -85,6 +87,14 @@ pub(super) fn source_status(row: &NamedValues) -> SourceStatus {
 }
 
 impl InstanceConn {
+    fn identity_variable(&self) -> &'static str {
+        if self.mariadb {
+            "server_id"
+        } else {
+            "server_uuid"
+        }
+    }
+
     fn executed_column(&self) -> &'static str {
         if self.mariadb {
             "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids"
@@ -142,6 +152,32 @@ impl InstanceConn {
         Ok(received)
     }
 
+    /// Returns the row of SHOW BINARY LOG STATUS, empty without a binlog. It waits for stalled commits.
+    pub async fn binlog_status(&mut self) -> Result<NamedValues, InstanceError> {
+        let sql = if self.mariadb || self.conn.server_version() < (8, 2, 0) {
+            "SHOW MASTER STATUS"
+        } else {
+            "SHOW BINARY LOG STATUS"
+        };
+        Ok(self.rows(sql).await?.pop().unwrap_or_default())
+    }
+
+    /// A server with a filter never gets a term marker, so only one that `may_have_restarted` is asked.
+    async fn filters_binlog(&mut self, may_have_restarted: bool) -> Result<bool, InstanceError> {
+        if self.has_binlog_filter.is_none() && may_have_restarted {
+            let status = match self.binlog_status().await {
+                // Only a shard with managed replicas needs the privilege.
+                Err(error) if error.code() == Some(ER_SPECIFIC_ACCESS_DENIED_ERROR) => {
+                    NamedValues::new()
+                }
+                status => status?,
+            };
+            let is_set = |name| !text(&status, name).is_empty();
+            self.has_binlog_filter = Some(is_set("binlog_do_db") || is_set("binlog_ignore_db"));
+        }
+        Ok(*self.has_binlog_filter.get_or_insert(false))
+    }
+
     async fn has_closed_binlog(&mut self) -> Result<bool, InstanceError> {
         if !self.mariadb {
             return Ok(false);
@@ -181,24 +217,25 @@ impl InstanceConn {
         };
         let settings = replication.iter().chain([&variables]).flatten();
         let lossy_settings = lossy_settings(settings, self.mariadb);
-        let identity = if self.mariadb {
-            "server_id"
-        } else {
-            "server_uuid"
-        };
+        let marker =
+            TermMarker::from_timeout_ms(number(&variables, "rpl_semi_sync_source_timeout"));
+        let is_fresh = marker == TermMarker::None && waiting_commits == 0 && slow_commit.is_none();
+        let is_binlog_closed = !is_on(&variables, "log_bin")
+            || self.has_closed_binlog().await?
+            || self.filters_binlog(is_fresh).await?;
         Ok(ServerStatus {
-            identity: text(&variables, identity).to_string(),
+            identity: text(&variables, self.identity_variable()).to_string(),
             is_durable: text(&variables, "sync_binlog") == "1"
                 && ["1", "3"].contains(&text(&variables, "innodb_flush_log_at_trx_commit")),
             slow_commit,
-            marker: TermMarker::from_timeout_ms(number(&variables, "rpl_semi_sync_source_timeout")),
+            marker,
             is_writable: !read_only,
             is_protected: read_only && (self.mariadb || is_on(&variables, "super_read_only")),
             requires_ack: is_lossless && is_on(&counters, "rpl_semi_sync_source_status"),
             ack_clients,
             stranded,
             lossy_settings,
-            is_binlog_closed: !is_on(&variables, "log_bin") || self.has_closed_binlog().await?,
+            is_binlog_closed,
             waiting_commits,
             acknowledged_commits: number(&counters, "rpl_semi_sync_source_yes_tx"),
             may_acknowledge: is_on(&variables, "rpl_semi_sync_replica_enabled")

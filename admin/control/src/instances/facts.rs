@@ -144,13 +144,7 @@ async fn query(
         ("SHOW REPLICA STATUS", "SHOW REPLICAS", MYSQL_FILTERS)
     };
     settings.extend(or_empty(server.variables(more).await)?);
-    let binlog = if server.mariadb || value(&settings, "version").starts_with("8.0.") {
-        "SHOW MASTER STATUS"
-    } else {
-        "SHOW BINARY LOG STATUS"
-    };
-    let binlog = or_empty(server.rows(binlog).await)?;
-    settings.extend(binlog.into_iter().flatten());
+    settings.extend(or_empty(server.binlog_status().await)?);
     let agreed = server.rows(&ServerDefaults::agreement_query()).await?;
     let connected = or_empty(server.rows(connected).await)?;
     let channels = or_empty(server.rows(channels).await)?;

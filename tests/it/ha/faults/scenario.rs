@@ -205,6 +205,12 @@ impl Scenario<'_> {
         self.failover().await
     }
 
+    fn signal_proxies(&self, signal: &str) {
+        for proxy in &self.cluster.proxies {
+            proxy.signal(signal);
+        }
+    }
+
     async fn signal_leader(&mut self, signal: &str) -> Duration {
         let leader = self.cluster.leader();
         self.cluster.proxies[leader].signal(signal);

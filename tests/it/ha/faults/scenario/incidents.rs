@@ -166,20 +166,14 @@ impl Scenario<'_> {
 
     async fn stop_appliers(&mut self) -> Duration {
         // The leader would start them again at once.
-        self.cluster
-            .proxies
-            .iter()
-            .for_each(|proxy| proxy.signal("-STOP"));
+        self.signal_proxies("-STOP");
         for replica in 1..self.members.len() {
             self.administer(replica, "STOP REPLICA SQL_THREAD").await;
         }
         self.administer(0, "SET sql_log_bin = 1; DROP DATABASE IF EXISTS unapplied")
             .await;
         self.member(0).kill();
-        self.cluster
-            .proxies
-            .iter()
-            .for_each(|proxy| proxy.signal("-CONT"));
+        self.signal_proxies("-CONT");
         self.failover().await
     }
 

@@ -15,6 +15,8 @@ pub enum SilentFault {
     /// A rotation fails. MariaDB goes on without a binlog, and MySQL aborts.
     ClosedBinlog,
     ResetBinlog,
+    /// It restarts with `binlog_ignore_db`, before any proxy notices.
+    FilteredBinlog,
     /// The primary is killed after a replica has had a filter.
     FilteredReplica,
     /// A replica discards rows, and no setting shows it.
@@ -28,9 +30,10 @@ pub enum SilentFault {
 }
 
 impl SilentFault {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::ClosedBinlog,
         Self::ResetBinlog,
+        Self::FilteredBinlog,
         Self::FilteredReplica,
         Self::DiscardingReplica,
         Self::Firewall,
@@ -52,6 +55,7 @@ impl Scenario<'_> {
         match fault {
             SilentFault::ClosedBinlog => self.close_binlog().await,
             SilentFault::ResetBinlog => self.reset_binlog().await,
+            SilentFault::FilteredBinlog => self.filter_binlog().await,
             SilentFault::FilteredReplica => self.filter_replica().await,
             SilentFault::DiscardingReplica => self.discard_rows().await,
             SilentFault::Firewall => {
@@ -97,7 +101,7 @@ impl Scenario<'_> {
             "USE steps",
             "CREATE TABLE done (step INT PRIMARY KEY)",
             "CREATE PROCEDURE both_steps () BEGIN INSERT INTO done VALUES (1); \
-             INSERT INTO done VALUES (2); END",
+             INSERT INTO done VALUES (2); START TRANSACTION; END",
         ];
         run(&mut client, &setup).await;
         let mut blocker = self.member(0).connect().await;
@@ -137,6 +141,21 @@ impl Scenario<'_> {
         assert_eq!(self.primary().await, self.members[0]);
         // The audit then reads a rebuilt server.
         self.switch_over().await;
+        outage
+    }
+
+    async fn filter_binlog(&mut self) -> Duration {
+        self.signal_proxies("-STOP");
+        let primary = self.member(0);
+        primary.kill();
+        primary.command.push("--binlog-ignore-db=bank".into());
+        primary.revive();
+        primary.command.pop();
+        primary.connect().await;
+        self.signal_proxies("-CONT");
+        let outage = self.failover().await;
+        self.until_alert("no binlog filter").await;
+        self.member(0).kill();
         outage
     }
 
