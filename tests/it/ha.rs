@@ -2,6 +2,7 @@
 
 pub mod background_load;
 mod change_stream;
+mod closed_binlog;
 pub mod deployment;
 mod disk;
 pub mod failover;

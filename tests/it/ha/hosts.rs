@@ -22,6 +22,12 @@ pub fn network(args: &[&str]) {
     assert!(done.unwrap().success(), "network.sh {args:?}");
 }
 
+/// Sets how many files a process may have open.
+pub fn limit_files(pid: u32, count: u32) {
+    let limit = [format!("--pid={pid}"), format!("--nofile={count}:")];
+    Command::new("prlimit").args(limit).output().unwrap();
+}
+
 /// A host with one process, which is killed on drop.
 pub struct Host {
     pub address: String,
@@ -177,9 +183,7 @@ impl Host {
 
     /// Sets how many files the process may have open.
     pub fn limit_files(&self, count: u32) {
-        let pid = self.process.as_ref().unwrap().id();
-        let limit = [format!("--pid={pid}"), format!("--nofile={count}:")];
-        Command::new("prlimit").args(limit).output().unwrap();
+        limit_files(self.process.as_ref().unwrap().id(), count);
     }
 
     /// Logs in to the host's server as its DBA.

@@ -10,7 +10,7 @@ use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
 /// Starts a shard with the table `d.t` and one acknowledging replica.
-async fn protected_shard(name: &str) -> (Cluster, Conn) {
+pub(super) async fn protected_shard(name: &str) -> (Cluster, Conn) {
     let cluster = Cluster::start(name, 1, &["--replicas", "1"]);
     let mut client = connect(cluster.port).await;
     let create = "CREATE DATABASE d; CREATE TABLE d.t (id INT PRIMARY KEY)";

@@ -8,7 +8,7 @@ use crate::session::transaction::Transaction;
 use crate::worker::lock_waits;
 use catalog::ShardId;
 use errors::Retry::AfterCheck;
-use errors::number::ER_LOCK_DEADLOCK;
+use errors::number::{ER_ERROR_DURING_COMMIT, ER_LOCK_DEADLOCK};
 use errors::{SessionError, TransactionError};
 use futures_util::future::join_all;
 
@@ -118,7 +118,9 @@ impl Branches {
             Ok(outcome) => Ok(outcome),
             Err(ExecError::Gone) => Err(ExecError::Gone),
             Err(failure) => {
-                let lost = self.check_aborted().await.err();
+                // A procedure may have committed before it began the transaction that is lost.
+                let has_committed = matches!(&failure, ExecError::Error(e) if e.code().number == ER_ERROR_DURING_COMMIT);
+                let lost = self.check_aborted().await.err().filter(|_| !has_committed);
                 // An in-doubt outcome takes precedence: the client must learn of it first.
                 let is_in_doubt =
                     matches!(&failure, ExecError::Error(e) if e.retry() == AfterCheck);
