@@ -22,8 +22,8 @@ pub(crate) async fn inspect(
         Some(0) => Finding::new(
             Severity::Warning,
             subject,
-            "the server has no replica",
-            "its data is lost if the machine fails: add a replica with shardctl instance add",
+            "no replica is connected to the server",
+            "its data is lost if the machine fails: restore a replica, or add one with shardctl instance add",
         ),
         None => Finding::new(
             Severity::Unknown,

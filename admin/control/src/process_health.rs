@@ -66,7 +66,10 @@ impl ProcessHealth {
         };
         for node in &nodes.failed {
             let text = format!("the node at {} is down or cut off{effect}", node.address);
-            let advice = "start it, or replace it with shardctl cluster";
+            let advice = format!(
+                "start it; if it is lost, run shardctl cluster remove {} and add a new node",
+                node.id
+            );
             found.push(Finding::new(
                 severity,
                 format!("metadata node {}", node.id),

@@ -3,7 +3,7 @@
 use super::{ApiResult, App, api_error};
 use axum::Json;
 use axum::extract::State;
-use meta_client::{ClusterView, MemberChange};
+use meta_client::{ClusterStatus, ClusterView, MemberChange};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -13,14 +13,11 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 }
 
 /// Get the status of the metadata service and its nodes.
-#[utoipa::path(get, path = "/v1/cluster", responses((status = 200, body = ClusterView)))]
-async fn get_cluster(State(app): State<App>) -> ApiResult<ClusterView> {
-    app.controller
-        .meta()
-        .cluster()
-        .await
-        .map(Json)
-        .map_err(api_error)
+#[utoipa::path(get, path = "/v1/cluster", responses((status = 200, body = ClusterStatus)))]
+async fn get_cluster(State(app): State<App>) -> ApiResult<ClusterStatus> {
+    let meta = app.controller.meta();
+    let (view, health) = tokio::join!(meta.cluster(), meta.node_health());
+    Ok(Json(ClusterStatus::new(view.map_err(api_error)?, health)))
 }
 
 /// Add, promote or remove a metadata node.

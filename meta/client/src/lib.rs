@@ -14,7 +14,7 @@ pub mod remote;
 pub mod request;
 pub mod token;
 
-pub use node_health::NodeHealth;
+pub use node_health::{ClusterStatus, NodeHealth};
 pub use precondition::Precondition;
 pub use protocol::{ClusterView, MemberChange, MemberRole, MemberView, NodeInfo, ProxyView};
 pub use remote::{Registered, RemoteConfig, RemoteMeta};

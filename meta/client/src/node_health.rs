@@ -3,7 +3,9 @@
 use crate::http::Http;
 use crate::{ClusterView, MemberRole, MemberView};
 use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
+use utoipa::ToSchema;
 
 /// Timeout of one request to a node.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -24,6 +26,31 @@ impl NodeHealth {
     pub fn spare_nodes(&self) -> usize {
         self.voters
             .saturating_sub(self.failed.len() + self.voters / 2 + 1)
+    }
+}
+
+/// The Raft cluster as one node sees it, and which nodes work.
+#[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
+pub struct ClusterStatus {
+    /// The view of the leader, or of any node while there is none.
+    #[serde(flatten)]
+    pub view: ClusterView,
+    /// See [`NodeHealth::has_quorum`]; absent if the nodes were not asked.
+    pub has_quorum: Option<bool>,
+    /// The ids of the voting nodes that are down or cut off.
+    #[serde(default)]
+    pub failed_nodes: Vec<u64>,
+}
+
+impl ClusterStatus {
+    /// Combines a node's view with the result of asking every node.
+    pub fn new(view: ClusterView, health: Option<NodeHealth>) -> Self {
+        let failed = health.iter().flat_map(|health| &health.failed);
+        Self {
+            view,
+            has_quorum: health.as_ref().map(|health| health.has_quorum),
+            failed_nodes: failed.map(|node| node.id).collect(),
+        }
     }
 }
 

@@ -37,13 +37,24 @@ async fn lost_redundancy_and_quorum_are_reported() {
     network(&["heal"]);
     until_page_has(&cluster.proxies[1], "/readyz", "200 OK").await;
 
-    for (node, text, metric) in [
-        (2, "ends all failovers", "shardwright_metadata_nodes_down 1"),
-        (0, "reaches no quorum", "shardwright_metadata_quorum 0"),
+    for (node, text, metric, status) in [
+        (
+            2,
+            "ends all failovers",
+            "shardwright_metadata_nodes_down 1",
+            " down ",
+        ),
+        (
+            0,
+            "reaches no quorum",
+            "shardwright_metadata_quorum 0",
+            "no quorum",
+        ),
     ] {
         cluster.meta[node].signal("-STOP");
         until_page_has(&cluster.proxies[0], "/metrics", metric).await;
         cluster.until_output(&["alert", "list"], text).await;
         cluster.until_output(&["inspect"], text).await;
+        cluster.until_output(&["cluster", "status"], status).await;
     }
 }

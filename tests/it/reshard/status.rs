@@ -39,6 +39,10 @@ async fn row_counts_survive_cutover_and_a_restart() {
 async fn the_binlog_reader_is_not_a_replica() {
     let cluster = after_cutover("status-replicas").await;
     let report = json(&cluster, &["inspect"]).to_string();
-    assert_eq!(report.matches("has no replica").count(), 2, "{report}");
+    assert_eq!(
+        report.matches("no replica is connected").count(),
+        2,
+        "{report}"
+    );
     cluster.stop();
 }

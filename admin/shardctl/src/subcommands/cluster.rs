@@ -7,11 +7,11 @@ use crate::cli::Format;
 use crate::client::Client;
 use crate::output::{confirm, json, or_dash, table};
 use clap::Subcommand;
-use meta_client::{ClusterView, MemberChange};
+use meta_client::{ClusterStatus, MemberChange};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Show the metadata nodes, the leader, and each node's log index, version and supported catalog format.
+    /// Show the metadata nodes, the leader, and each node's role, log index, version and catalog format.
     Status,
     /// Bootstrap the metadata service, or add the listed nodes that it lacks. Safe to repeat.
     ///
@@ -61,20 +61,33 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
     show_cluster(client.format, &client.post("/v1/members", &change).await?)
 }
 
-fn show_cluster(format: Format, view: &ClusterView) -> CliResult {
+fn show_cluster(format: Format, status: &ClusterStatus) -> CliResult {
     if format == Format::Json {
-        return json(view);
+        return json(status);
     }
+    let view = &status.view;
     let leader = or_dash(&view.leader);
     println!(
         "leader {leader}, term {}, catalog epoch {}",
         view.term, view.epoch
     );
+    if status.has_quorum == Some(false) {
+        println!(
+            "no quorum: there are no failovers and no schema changes until a majority is back"
+        );
+    }
+    let role = |m: &meta_client::MemberView| {
+        if status.failed_nodes.contains(&m.id) {
+            "down".to_string()
+        } else {
+            m.role.to_string()
+        }
+    };
     let row = |m: &meta_client::MemberView| {
         vec![
             m.id.to_string(),
             m.address.clone(),
-            m.role.to_string(),
+            role(m),
             or_dash(&m.log_index),
             or_dash(&m.info.as_ref().map(|i| i.version.clone())),
             or_dash(&m.info.as_ref().map(|i| i.format)),

@@ -9,7 +9,7 @@ use crate::output::json;
 use crate::{CliError, CliResult};
 use clap::Args;
 use meta_client::http::{Http, HttpError};
-use meta_client::{ClusterView, MemberChange, MemberRole, MetaError};
+use meta_client::{ClusterStatus, ClusterView, MemberChange, MemberRole, MetaError};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -363,6 +363,7 @@ fn print(format: Format, outcome: InitOutcome, dry_run: bool) -> CliResult {
     if !outcome.changed {
         println!("All listed nodes are members already.");
     }
-    let show = |view| super::show_cluster(format, view);
+    let show =
+        |view: &ClusterView| super::show_cluster(format, &ClusterStatus::new(view.clone(), None));
     outcome.cluster.as_ref().map_or(Ok(0), show)
 }
