@@ -80,7 +80,7 @@ tpcc           50 kills under TPC-C in each mode, network partitions, time to re
 reshard        resharding under unpaced load and 20 rounds of faults
 failover       100 failovers on MariaDB, lost zones, and the other tests of replicas
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
-self-healing   40 random faults on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
+self-healing   42 kinds of fault on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
 migration      the migration guide on MySQL 8.4: replay, move, go back and move again (needs micromamba)
 stream         a plain replica and Debezium follow the change stream through faults; then its cases
@@ -112,8 +112,7 @@ soak_part() {
     reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
     failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --skip random_faults --show-output ;;
     failover-mysql) THREADS=${THREADS:-1} SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
-    self-healing)
-      run "$1" "--test it" ha::faults::random_faults --show-output && on_mysql 8.4 mysql::faults --show-output ;;
+    self-healing) on_mysql 8.4 ha::faults::random_faults mysql::faults --show-output ;;
     large-cluster)
       make install-test-tools && cargo build --profile quickstart &&
         tests/large_cluster.py "$target/quickstart" ;;

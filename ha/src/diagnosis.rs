@@ -172,7 +172,7 @@ fn shard_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
         interruption.filter(|found| found.duration >= set.policy.failed_after * 2)
     {
         let text = format!(
-            "this proxy has not been able to commit on {0} for {1}: {2}; remove the cause, which shardctl \
+            "the heartbeats of this proxy on {0} have failed for {1}: {2}; remove the cause, which shardctl \
              instance status {0} may show",
             primary.name,
             stats::formatting::span(lasting.duration.as_secs()),
@@ -191,7 +191,8 @@ fn protection_problem(set: &ReplicaSet<'_>) -> Option<(ProblemKind, String)> {
     let (kind, text) = if set.is_starved() {
         (
             ProblemKind::CommitsStalled,
-            "commits wait because no replica acknowledges them; restore a replica",
+            "commits wait because no replica acknowledges them; restore a replica, or set without_replica to \
+             continue",
         )
     } else if set.has_unknown_acknowledger() {
         (
@@ -278,7 +279,7 @@ fn describe_divergence(set: &ReplicaSet<'_>, replica: &Instance, rebuild: &str) 
             format!("restart its server, with log_bin and no binlog filter, then {then}")
         }
         Some(status) => match status.lossy_settings.first() {
-            Some(name) => format!("remove {name}, then {then}"),
+            Some(name) => format!("restore the default of {name}, then {then}"),
             None => then,
         },
     };

@@ -40,7 +40,7 @@ pub fn risk_of_loss(set: &ReplicaSet<'_>) -> Option<String> {
     }
     if set.has_unrecorded_gap() {
         return Some(
-            "the catalog cannot record that yet, and older proxies acknowledge unlogged commits"
+            "the catalog has yet to record that, and older proxies may acknowledge unlogged commits"
                 .to_string(),
         );
     }

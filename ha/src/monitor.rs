@@ -1,6 +1,7 @@
 //! The driver: one task for each shard with replicas probes its instances and, on the failover leader, runs
 //! the steps of the state machine.
 
+mod binlog_gap;
 mod drain;
 mod errant_binlog;
 mod heartbeat;
@@ -92,7 +93,11 @@ impl Monitor {
                 let monitor = self.clone();
                 let run = async move || {
                     let probing = ShardMonitor::new(monitor.clone(), id).run();
-                    tokio::join!(probing, heartbeat::run(&monitor, id));
+                    tokio::join!(
+                        probing,
+                        heartbeat::run(&monitor, id),
+                        binlog_gap::run(&monitor, id)
+                    );
                 };
                 let start = || supervisor::spawn_local("replication_monitor", run);
                 tasks.entry(id).or_insert_with(start);

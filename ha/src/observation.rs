@@ -110,6 +110,8 @@ pub struct SourceStatus {
     pub busy_receiver: Option<BusyReceiver>,
     /// True if the applier (SQL) thread runs.
     pub is_applying: bool,
+    /// True if the applier has a `SOURCE_DELAY`, which a failover would have to wait for.
+    pub is_delayed: bool,
     /// The applier's last error code; 0 if none.
     pub applier_errno: u16,
     /// The last error of either thread; empty if none.
@@ -487,12 +489,14 @@ impl<'a> ReplicaSet<'a> {
         since.is_some_and(|since| self.now().saturating_sub(*since) >= limit)
     }
 
-    /// Returns true if the replica is configured to replicate from the primary with its own account.
+    /// Returns true if the replica is configured to replicate from the primary as the cluster sets it up.
     pub fn is_attached(&self, replica: &Instance) -> bool {
         let status = self.status(replica);
         let source = status.and_then(|s| s.source_if(self.shard.primary()));
         source.is_some_and(|s| {
-            s.user == replication_user(replica.id) && s.receiver_errno != ER_ACCESS_DENIED_ERROR
+            s.user == replication_user(replica.id)
+                && s.receiver_errno != ER_ACCESS_DENIED_ERROR
+                && !s.is_delayed
         })
     }
 

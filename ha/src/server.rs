@@ -18,7 +18,7 @@ use mysql_async::{Conn, OptsBuilder, Row, SslOpts};
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use supervisor::Backoff;
 
 /// How long a killed holder of a named lock usually gets to end, in seconds.
@@ -120,6 +120,7 @@ pub struct InstanceConn {
     /// True if MySQL has loaded the semi-sync plugins whose variables say `source` and `replica`.
     has_new_plugins: bool,
     commit_sample: Option<process_list::CommitSample>,
+    row_locks_listed_at: Option<Instant>,
     /// The replication that the last probe or liveness check found.
     last_source: Option<SourceStatus>,
     /// What the first probe found. Only a restart changes it.
@@ -154,6 +155,7 @@ impl InstanceConn {
             with_tls: login.tls_ca.is_some(),
             has_new_plugins: false,
             commit_sample: None,
+            row_locks_listed_at: None,
             last_source: None,
             has_binlog_filter: None,
         };

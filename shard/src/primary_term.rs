@@ -109,8 +109,20 @@ impl PrimaryTerm {
         !self.is_replica && self.flags.marked.load(Ordering::Acquire)
     }
 
-    /// See [`Self::is_marked`] and [`catalog::shard::ReplicationState::is_marked`].
-    pub fn set_marked(&self, marked: bool) {
+    /// Takes over what the catalog says about the shard's replication in this term.
+    pub fn follow_catalog(&self, shard: &catalog::Shard) {
+        let is_marked = shard.replication.is_marked;
+        self.set_marked(is_marked);
+        self.semi_sync()
+            .set_has_acknowledgers(is_marked && shard.acknowledgers().next().is_some());
+    }
+
+    /// Waits until the check of a commit finds the primary's binlog closed. Each finding ends one wait.
+    pub async fn closed_binlog_found(&self) {
+        self.semi_sync().closed_binlog.notified().await;
+    }
+
+    pub(crate) fn set_marked(&self, marked: bool) {
         self.flags.marked.store(marked, Ordering::Release);
     }
 

@@ -9,7 +9,10 @@
 //!
 //! Polling pauses when no OK has relied on it for a while. The next OK is then held too.
 //!
-//! An OK that lacks its GTID is held until a check has also found the binlog open.
+//! An OK that lacks its GTID is held until a check has also found the binlog open. If someone turns semi-sync
+//! off, every OK is held until it is on again, or the catalog rules out a failover.
+
+mod protection;
 
 use crate::commands::xa::BARRIER_WRITE;
 use crate::conn::{ConnClass, ServerConn};
@@ -19,12 +22,13 @@ use crate::login::Login;
 use crate::primary_term::{PrimaryTerm, REPLACED};
 use crate::priority::Priority;
 use errors::number::ER_NO_BINARY_LOGGING;
+use protection::Protection;
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 /// A response that takes this much beyond its time on the network may have waited for a replica in vain.
 const SLOW_RESPONSE: Duration = Duration::from_millis(50);
@@ -64,6 +68,9 @@ pub(crate) struct SemiSyncState {
     last_check: watch::Sender<Option<Check>>,
     /// Each response that needs a check of the binlog holds a clone.
     binlog_questions: Arc<()>,
+    /// Notified by each check that finds the binlog closed.
+    pub(crate) closed_binlog: Notify,
+    protection: Mutex<Protection>,
 }
 
 /// Whether a replica has all commits that were reported before `began`, or else why that is not known.
@@ -77,6 +84,17 @@ impl SemiSyncState {
     /// Returns true if a task runs the checks.
     pub(crate) fn is_checked(&self) -> bool {
         self.is_checked.load(Ordering::Relaxed)
+    }
+
+    /// Records whether the catalog lists replicas that acknowledge commits.
+    pub(crate) fn set_has_acknowledgers(&self, has_acknowledgers: bool) {
+        self.protection().follow_catalog(has_acknowledgers);
+    }
+
+    fn protection(&self) -> MutexGuard<'_, Protection> {
+        self.protection
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns true if the OK for a request sent at `requested_at` needs a check.
@@ -152,6 +170,7 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
         login,
         conn: None,
         covered: None,
+        has_lapsed: false,
         stall: None,
     };
     // Several, so that a busy server is not taken for a distant one.
@@ -165,6 +184,7 @@ async fn keep_checking(health: &Weak<InstanceHealth>, login: &Login) {
             tracing::debug!(shard = %login.shard, %error, "cannot check semi-sync");
             match error {
                 ShardError::Server { err, .. } if err.code == ER_NO_BINARY_LOGGING => {
+                    state.closed_binlog.notify_one();
                     "the primary has closed its binlog"
                 }
                 _ => "the primary is shutting down, being replaced or unreachable",
@@ -217,6 +237,8 @@ struct Checker<'a> {
     conn: Option<ServerConn>,
     /// The server's count of unacknowledged commits when none of them was last known to be at risk.
     covered: Option<u64>,
+    /// True if semi-sync has been off since then. The server does not count the commits of that time.
+    has_lapsed: bool,
     stall: Option<Stall>,
 }
 
@@ -247,6 +269,7 @@ impl Checker<'_> {
         if !login.term.is_marked() {
             self.conn = None;
             self.covered = None;
+            self.has_lapsed = false;
             state.set_suspect(false);
             return Ok(());
         }
@@ -256,11 +279,12 @@ impl Checker<'_> {
             return Ok(());
         }
         state.set_suspect(true);
+        let needs_server = state.is_binlog_questioned() || self.has_lapsed;
         // A new connection verifies that the server has neither restarted nor been demoted.
         match ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await {
             Ok(conn) => self.check_over(conn).await,
             // A server that is shutting down does not listen.
-            Err(error) if error.is_exhaustion() && !state.is_binlog_questioned() => Ok(()),
+            Err(error) if error.is_exhaustion() && !needs_server => Ok(()),
             Err(error) => Err(error),
         }
     }
@@ -273,11 +297,12 @@ impl Checker<'_> {
             conn.run_internal(BINLOG_CHECK).await?;
         }
         for _ in 0..BARRIERS_MAX {
-            let status = SemiSyncStatus::read(&mut conn).await?;
-            let is_covered = self.covered.is_none_or(|n| n == status.unacknowledged);
+            let status = self.status_after_lapse(&mut conn).await?;
+            let is_covered =
+                !self.has_lapsed && self.covered.is_none_or(|n| n == status.unacknowledged);
             // The cluster turns semi-sync off to go on without replicas, and then allows no failover.
-            if is_covered || !is_enabled(&mut conn).await? {
-                self.covered = Some(status.unacknowledged);
+            if is_covered || (!status.is_on && !is_enabled(&mut conn).await?) {
+                self.cover(&status);
                 self.conn = Some(conn);
                 self.stall = Stall::after(self.stall, &status, Instant::now());
                 // A replica that is cut off silently still counts as connected.
@@ -291,13 +316,36 @@ impl Checker<'_> {
             // This waits like any commit, until the term ends. A timeout would leave server threads behind.
             conn.run_unconfirmed(BARRIER_WRITE).await?;
             // If the write was not acknowledged either, the count has changed again.
-            self.covered = Some(status.unacknowledged);
+            self.cover(&status);
         }
         Err(login.unreachable("it completes commits without an acknowledgement"))
+    }
+
+    /// Reads the status once semi-sync is as the catalog says. The end of the term ends the wait.
+    async fn status_after_lapse(
+        &mut self,
+        conn: &mut ServerConn,
+    ) -> Result<SemiSyncStatus, ShardError> {
+        let state = self.login.term.semi_sync();
+        loop {
+            let status = SemiSyncStatus::read(conn).await?;
+            if !state.protection().has_lapsed(status.is_on) {
+                return Ok(status);
+            }
+            self.has_lapsed = true;
+            state.set_suspect(true);
+            tokio::time::sleep(SLOW_INTERVAL_MIN).await;
+        }
+    }
+
+    fn cover(&mut self, status: &SemiSyncStatus) {
+        self.covered = Some(status.unacknowledged);
+        self.has_lapsed = false;
     }
 }
 
 struct SemiSyncStatus {
+    is_on: bool,
     /// The number of commits that were completed without an acknowledgement.
     unacknowledged: u64,
     acknowledged: u64,
@@ -310,12 +358,13 @@ impl SemiSyncStatus {
     async fn read(conn: &mut ServerConn) -> Result<Self, ShardError> {
         let values = show(conn, "STATUS").await?;
         let value = |name: &str| values.get(name).map_or("", String::as_str);
+        let is_on = value("rpl_semi_sync_source_status") == "ON";
         Ok(Self {
+            is_on,
             unacknowledged: value("rpl_semi_sync_source_no_tx").parse().unwrap_or(0),
             acknowledged: value("rpl_semi_sync_source_yes_tx").parse().unwrap_or(0),
             has_waiting_commits: !matches!(value("rpl_semi_sync_source_wait_sessions"), "" | "0"),
-            is_starved: value("rpl_semi_sync_source_status") == "ON"
-                && value("rpl_semi_sync_source_clients") == "0",
+            is_starved: is_on && value("rpl_semi_sync_source_clients") == "0",
         })
     }
 }
@@ -344,6 +393,7 @@ mod tests {
     #[test]
     fn stall_lasts_until_a_commit_is_acknowledged() {
         let mut status = SemiSyncStatus {
+            is_on: true,
             unacknowledged: 0,
             acknowledged: 7,
             has_waiting_commits: true,

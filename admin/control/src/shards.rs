@@ -104,7 +104,7 @@ fn postgres_handle(
 fn primary_handle(mut login: shard::Login, shard: &catalog::Shard) -> ShardHandle {
     let (host, port) = shard.primary().address();
     login.term = PrimaryTerm::new(shard.term);
-    login.term.set_marked(shard.replication.is_marked);
+    login.term.follow_catalog(shard);
     login.shard = shard.name.as_str().into();
     login.host = host.into();
     login.port = port;
@@ -448,7 +448,7 @@ impl CatalogWatcher {
                 continue;
             };
             if handle.is_current(shard) {
-                handle.login.term.set_marked(shard.replication.is_marked);
+                handle.login.term.follow_catalog(shard);
                 continue;
             }
             handle.end_term();

@@ -60,9 +60,11 @@ pub(super) fn wanted(set: &ReplicaSet<'_>) -> Members {
         }
     };
     let usable: Vec<_> = shard.replicas().iter().filter(is_usable).collect();
-    // Protection is given up only when commits really stall, since this proxy may be the one that is cut off,
-    // and when no replica is about to catch up.
-    let is_hopeless = lacks_only_acknowledgements(set) && !shard.replicas().iter().any(can_join);
+    // Protection is given up only when commits really stall or semi-sync is off, since this proxy may be the
+    // one that is cut off, and when no replica is about to catch up.
+    let is_lost = set.primary().is_some_and(|primary| !primary.requires_ack);
+    let is_hopeless =
+        (is_lost || lacks_only_acknowledgements(set)) && !shard.replicas().iter().any(can_join);
     if usable.is_empty() && (set.policy.waits_for_replica || !is_hopeless) {
         let remaining = shard.acknowledgers().filter(|r| r.is_active());
         return remaining.map(|r| r.id).collect();
@@ -82,7 +84,11 @@ fn should_require_ack(set: &ReplicaSet<'_>, primary: &ServerStatus) -> bool {
     }
     // Commits may have gone unacknowledged, so earlier confirmations must be withdrawn first.
     let is_acknowledging = |r: &Instance| set.status(r).is_some_and(|s| s.is_acknowledging);
-    shard.acknowledgers().any(is_acknowledging)
+    // If someone has turned semi-sync off, the proxies hold the commits, and nothing would show why.
+    let has_failed = |r: &Instance| set.policy.waits_for_replica && set.has_failed(r);
+    shard
+        .acknowledgers()
+        .any(|r| is_acknowledging(r) || has_failed(r))
         && !shard.acknowledgers().any(|r| set.is_confirmed(r))
 }
 

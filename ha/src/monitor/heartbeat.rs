@@ -127,9 +127,12 @@ impl Prober {
         let why = match self.writer.write(handle, self.report.version, probe).await {
             WriteOutcome::Committed { heartbeat, version } => {
                 self.latest = Some(heartbeat).filter(|_| version == self.report.version);
-                self.interrupted_at = None;
-                self.report.interruption = None;
-                return;
+                let Some(exhaustion) = self.writer.exhaustion() else {
+                    self.interrupted_at = None;
+                    self.report.interruption = None;
+                    return;
+                };
+                exhaustion.to_string()
             }
             WriteOutcome::Delayed(why) => why,
             WriteOutcome::Failed(why) => {

@@ -7,7 +7,7 @@ use shard::HeartbeatState;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Heartbeats of this proxy that have not committed, for whatever cause.
+/// Heartbeats of this proxy that have not committed, or could not log in, for whatever cause.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitInterruption {
     /// The time since the first of them began.

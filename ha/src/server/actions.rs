@@ -152,7 +152,7 @@ impl InstanceConn {
         Ok(true)
     }
 
-    /// On a replica: if its applier waits for a table, kills the sessions that may hold it. Returns true if
+    /// On a replica: if its applier waits for a lock, kills the sessions that may hold it. Returns true if
     /// there were any. Other clients than the proxies, such as a backup, yield only to a failover.
     pub(crate) async fn unblock_applier(
         &mut self,
@@ -161,6 +161,7 @@ impl InstanceConn {
         let (grace_s, victims) = match change {
             None => (READER_GRACE_S, READERS),
             Some(PrimaryChangeKind::Switchover { .. }) => (0, READERS),
+            Some(_) if self.kill_row_lock_holders().await? => return Ok(true),
             Some(_) => (0, CLIENTS),
         };
         Ok(self.is_applier_blocked(grace_s).await? && self.kill_matching(victims).await? > 0)
@@ -300,7 +301,7 @@ impl InstanceConn {
         let sql = format!(
             "CHANGE {change} TO {prefix}_HOST = {host}, {prefix}_PORT = {port}, {prefix}_USER = '{user}', \
              {prefix}_PASSWORD = '{password}', {prefix}_SSL = {tls}, {prefix}_CONNECT_RETRY = 1, \
-             {prefix}_HEARTBEAT_PERIOD = 0.5, {positioning}{verification}"
+             {prefix}_HEARTBEAT_PERIOD = 0.5, {prefix}_DELAY = 0, {positioning}{verification}"
         );
         // A syntax error would quote the statement.
         let changed = self.run(&sql).await;

@@ -11,7 +11,8 @@ pub fn lossy_settings<'v>(
     let prefix = if mariadb { "slave_" } else { "replica_" };
     let lossy = values.filter(|(name, value)| !value.is_empty() && is_lossy(name, value));
     lossy
-        .map(|(name, _)| name.replace("replica_", prefix))
+        .map(|(name, _)| name.replace("skip_counter", "sql_replica_skip_counter"))
+        .map(|name| name.replace("replica_", prefix))
         .collect()
 }
 

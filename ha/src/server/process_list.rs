@@ -11,6 +11,8 @@ use supervisor::Backoff;
 
 /// How often the threads of a server that commits nothing are listed.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// `INNODB_TRX` is refreshed only after nobody has read it for 100 ms.
+const ROW_LOCKS_INTERVAL: Duration = Duration::from_millis(500);
 /// A thread that waits for disk space checks once a second whether it was killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const KILL_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -207,6 +209,34 @@ impl InstanceConn {
         Ok(threads
             .iter()
             .any(|t| t.is_system && t.waits_for_lock() && t.age_s >= behind_s))
+    }
+
+    /// If a transaction waits for a row lock, kills the clients that hold any. Returns true if there were any.
+    pub(super) async fn kill_row_lock_holders(&mut self) -> Result<bool, InstanceError> {
+        if self
+            .row_locks_listed_at
+            .is_some_and(|at| at.elapsed() < ROW_LOCKS_INTERVAL)
+        {
+            return Ok(false);
+        }
+        self.row_locks_listed_at = Some(Instant::now());
+        let sql = "SELECT trx_mysql_thread_id AS id, trx_state AS state \
+            FROM information_schema.INNODB_TRX WHERE trx_rows_locked > 0 OR trx_state = 'LOCK WAIT'";
+        let holders = self.rows(sql).await?;
+        if holders.iter().all(|row| text(row, "state") != "LOCK WAIT") {
+            return Ok(false);
+        }
+        let holds_locks = |thread: &Thread| {
+            holders
+                .iter()
+                .any(|row| number::<u64>(row, "id") == thread.id)
+        };
+        let mut threads = self.threads().await?;
+        threads.retain(|thread| !thread.is_system && !thread.is_killed && holds_locks(thread));
+        for thread in &threads {
+            self.kill(thread.id).await?;
+        }
+        Ok(!threads.is_empty())
     }
 
     /// Kills a MySQL receiver that waits for disk space, which STOP REPLICA would wait for. Returns true if

@@ -78,6 +78,7 @@ pub(super) fn source_status(row: &NamedValues) -> SourceStatus {
         receiver_errno: number(row, "last_io_errno"),
         busy_receiver: busy_receiver(row),
         is_applying: text(row, "replica_sql_running") == "Yes",
+        is_delayed: number::<u64>(row, "sql_delay") > 0,
         applier_errno: number(row, "last_sql_errno"),
         error: errors
             .find(|e| !e.is_empty())

@@ -53,7 +53,9 @@ impl World {
             rebuilds: 0,
             misbehaves: matches!(
                 bug,
-                None | Some(Bug::TrustsUnloggedCommit | Bug::IgnoresFilter)
+                None | Some(
+                    Bug::TrustsUnloggedCommit | Bug::IgnoresFilter | Bug::TrustsDisabledSemiSync
+                )
             ),
             is_verbose: std::env::var_os("SHARDWRIGHT_SEED").is_some(),
         };
@@ -121,6 +123,8 @@ impl World {
         if self.shard().replication.is_marked {
             self.servers.connect_proxy(primary, term);
         }
+        let has_acknowledgers = self.shard().acknowledgers().next().is_some();
+        self.servers.has_acknowledgers = has_acknowledgers;
         self.servers.tick(&mut self.rng);
     }
 
@@ -128,7 +132,7 @@ impl World {
         let count = self.servers.all.len();
         let any = self.rng.usize(..count);
         let victim = if self.rng.bool() { self.primary() } else { any };
-        let fault = self.rng.u32(..if self.misbehaves { 19 } else { 15 });
+        let fault = self.rng.u32(..if self.misbehaves { 20 } else { 15 });
         self.log(format_args!("fault {fault} on {victim} and {any}"));
         match fault {
             0 => self.servers.crash(victim),
@@ -158,6 +162,7 @@ impl World {
                 self.log(format_args!("{what:?}"));
                 self.servers.all[victim].misbehaviors.insert(what);
             }
+            19 => self.servers.disable_semi_sync(victim),
             _ => self.repair(),
         }
     }

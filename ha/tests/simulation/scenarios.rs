@@ -4,7 +4,7 @@
 use crate::World;
 use crate::leader::Leader;
 use crate::servers::{Misbehavior, PROXY};
-use catalog::replication::{InstanceCommand, PrimaryChangeKind};
+use catalog::replication::{InstanceCommand, LeaderCommand, LeaderStep, PrimaryChangeKind};
 use catalog::{Command, InstanceId, InstanceState};
 
 /// More rounds than any of the operations, or a failover, takes.
@@ -303,4 +303,38 @@ fn divergence_does_not_release_errant_transactions_for_a_rebuild() {
     world.servers.all[0].misbehaviors.clear();
     world.run_rounds(ROUNDS);
     assert_eq!(world.rebuilds, 0);
+}
+
+#[test]
+fn a_gap_can_be_recorded_at_any_moment_of_a_restart() {
+    for moment in 0..MOMENTS {
+        let mut world = World::protected(moment.into());
+        let now = world.servers.now;
+        world.servers.all[0].drift.unlogged.insert(now);
+        world.servers.crash(0);
+        world.servers.revive(0);
+        world.run_rounds(moment);
+        world.apply(Command::Leader(LeaderCommand::Step {
+            leader: 1,
+            shard: world.shard().id,
+            version: world.shard().replication.version,
+            step: LeaderStep::BinlogGap,
+            why: String::new(),
+        }));
+        assert!(
+            world.commits_resume() && world.is_protected(),
+            "round {moment}"
+        );
+    }
+}
+
+#[test]
+fn turning_semi_sync_off_does_not_override_the_policy() {
+    for (policy, resumes) in [("continue", true), ("wait", false)] {
+        let mut world = World::protected(0);
+        world.set("without_replica", policy);
+        (1..3).for_each(|replica| world.servers.freeze(replica));
+        world.servers.disable_semi_sync(0);
+        assert_eq!(world.commits_resume(), resumes, "{policy}");
+    }
 }

@@ -35,10 +35,13 @@ pub(crate) enum Bug {
     TrustsUnloggedCommit,
     /// A probe ignores replication filters.
     IgnoresFilter,
+    /// A proxy passes on OKs after someone has turned semi-sync off.
+    TrustsDisabledSemiSync,
 }
 
 impl Bug {
-    pub(crate) const ALL: [Bug; 7] = [
+    pub(crate) const ALL: [Bug; 8] = [
+        Bug::TrustsDisabledSemiSync,
         Bug::TrustsUnloggedCommit,
         Bug::IgnoresFilter,
         Bug::IgnoresRelayLog,
@@ -104,6 +107,8 @@ pub(crate) struct Server {
     applied: usize,
     is_read_only: bool,
     requires_ack: bool,
+    /// True while the proxies hold its OKs, because someone has turned semi-sync off.
+    has_lapsed: bool,
     acknowledges: bool,
     source: Option<usize>,
     is_receiving: bool,
@@ -223,6 +228,8 @@ pub(crate) struct Servers {
     pub acknowledged_unlogged: BTreeSet<Duration>,
     /// True while no client writes.
     pub is_idle: bool,
+    /// True while the catalog lists acknowledging replicas.
+    pub has_acknowledgers: bool,
     cuts: BTreeSet<(usize, usize)>,
     bug: Option<Bug>,
 }
@@ -235,6 +242,7 @@ impl Servers {
             acknowledged: Vec::new(),
             acknowledged_unlogged: BTreeSet::new(),
             is_idle: false,
+            has_acknowledgers: false,
             cuts: BTreeSet::new(),
             bug,
         }
@@ -264,6 +272,12 @@ impl Servers {
         if self.bug != Some(Bug::MarkerSurvivesRestart) {
             server.marker = TermMarker::None;
         }
+    }
+
+    pub(crate) fn disable_semi_sync(&mut self, n: usize) {
+        let server = &mut self.all[n];
+        server.has_lapsed |= std::mem::take(&mut server.requires_ack)
+            && self.bug != Some(Bug::TrustsDisabledSemiSync);
     }
 
     pub(crate) fn revive(&mut self, n: usize) {
@@ -331,7 +345,8 @@ impl Servers {
         let server = &mut self.all[n];
         for (gtid, has_client) in server.waiting.extract_if(.., |(gtid, _)| gtid.1 <= up_to) {
             server.acknowledged_commits += 1;
-            self.acknowledged.extend(has_client.then_some(gtid));
+            let is_told = has_client && !server.has_lapsed;
+            self.acknowledged.extend(is_told.then_some(gtid));
         }
     }
 
@@ -356,6 +371,7 @@ impl Servers {
                 }
             }
             let server = &mut self.all[n];
+            server.has_lapsed &= self.has_acknowledgers && !server.requires_ack;
             if server.life != Life::Up || server.is_disk_stalled {
                 continue;
             }

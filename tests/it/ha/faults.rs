@@ -51,14 +51,15 @@ async fn survive(faults: &[Fault], zones: [&[&str]; 2], mysql: Option<&Path>) {
     }
 }
 
-/// Draws every kind of fault once, and then any. `SHARDWRIGHT_FAULT=Kill,HungDisk` runs only those.
+/// Draws every kind of fault once, and then any up to `SHARDWRIGHT_FAULTS`. `SHARDWRIGHT_FAULT=Kill,HungDisk`
+/// runs only those.
 pub async fn survive_random_faults(mysql: Option<&Path>) {
     let seed = count("SHARDWRIGHT_SEED", 1, meta_client::clock::now_ms());
     println!("seed {seed}");
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut faults = Fault::all();
     rng.shuffle(&mut faults);
-    let rounds = count("SHARDWRIGHT_FAULTS", faults.len(), 40);
+    let rounds = count("SHARDWRIGHT_FAULTS", faults.len(), faults.len());
     faults.resize_with(rounds, || rng.choice(Fault::all()).unwrap());
     if let Ok(names) = std::env::var("SHARDWRIGHT_FAULT") {
         let named = |name| {

@@ -212,7 +212,7 @@ fn incomplete_replication(server: &ServerFacts) -> Vec<String> {
     let values = server.channels.iter().chain([&server.settings]).flatten();
     for name in ha::server::lossy_settings(values, server.mariadb) {
         out.push(format!(
-            "{name} is set; remove it: every instance needs all data"
+            "{name} is set; restore its default: every instance needs all data"
         ));
     }
     if any_channel("sql_delay", "0") {

@@ -8,7 +8,7 @@ use errors::number::{
     ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED, ER_STATEMENT_TIMEOUT,
 };
 use futures_util::future::LocalBoxFuture;
-use shard::{Heartbeat, Login, ServerConn, ShardError, ShardHandle};
+use shard::{HealthStatus, Heartbeat, Login, ServerConn, ShardError, ShardHandle};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -61,6 +61,8 @@ fn is_refusal(error: &ShardError) -> bool {
 struct Reservation {
     conn: Option<ServerConn>,
     logged_in_at: Option<Instant>,
+    /// Set if the server had no connection left to replace this one.
+    exhaustion: Option<ShardError>,
     events_recorded_at: Option<Instant>,
     version: u64,
 }
@@ -89,15 +91,19 @@ impl HeartbeatWriter {
             *self = Self::default();
             return WriteOutcome::Failed(why);
         }
+        // The health check has the management account. If it goes on failing, the proxy refuses all statements.
+        if handle.health.status() != HealthStatus::Up
+            && matches!(probe, Some(Err((ProbeFailure::Rejected, _))))
+            && let Err(error) = log_in(handle.privileged_login()).await
+        {
+            return error.into();
+        }
         let is_starved =
             matches!(probe, Some(Ok(status)) if status.requires_ack && status.ack_clients == 0);
         // A commit would only be stranded.
         if is_starved && self.attempt.is_none() {
-            return match connect(&handle.login).await {
-                Ok(conn) => {
-                    conn.quit().await;
-                    WriteOutcome::Delayed("no replica is connected".to_string())
-                }
+            return match log_in(&handle.login).await {
+                Ok(()) => WriteOutcome::Delayed("no replica is connected".to_string()),
                 Err(error) => error.into(),
             };
         }
@@ -110,6 +116,11 @@ impl HeartbeatWriter {
         self.attempt = None;
         self.reservation = reservation;
         outcome
+    }
+
+    /// Returns why clients get no further connection, although heartbeats commit on the reserved one.
+    pub(super) fn exhaustion(&self) -> Option<&ShardError> {
+        self.reservation.exhaustion.as_ref()
     }
 
     /// Tells a blocked server from an overloaded one, whose kernel still accepts connections.
@@ -131,6 +142,11 @@ impl HeartbeatWriter {
         self.listened_at = Some(Instant::now());
         Ok(())
     }
+}
+
+async fn log_in(login: &Login) -> Result<(), ShardError> {
+    connect(login).await?.quit().await;
+    Ok(())
 }
 
 fn unfinished() -> WriteOutcome {
@@ -168,9 +184,10 @@ impl Reservation {
     }
 
     async fn take_conn(&mut self, login: &Login) -> Result<ServerConn, ShardError> {
-        let is_fresh = self
-            .logged_in_at
-            .is_some_and(|at| at.elapsed() < LOGIN_INTERVAL);
+        let is_fresh = self.exhaustion.take().is_none()
+            && self
+                .logged_in_at
+                .is_some_and(|at| at.elapsed() < LOGIN_INTERVAL);
         if let Some(conn) = self.conn.take_if(|_| is_fresh) {
             return Ok(conn);
         }
@@ -182,7 +199,10 @@ impl Reservation {
                 }
                 conn.prepare_for_heartbeats().await.map(|()| conn)
             }
-            (Err(error), Some(reserved)) if error.is_exhaustion() => Ok(reserved),
+            (Err(error), Some(reserved)) if error.is_exhaustion() => {
+                self.exhaustion = Some(error);
+                Ok(reserved)
+            }
             (Err(error), _) => Err(error),
         }
     }

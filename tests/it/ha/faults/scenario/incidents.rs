@@ -1,8 +1,12 @@
-//! Faults from the trackers of other failover tools. Each heals, or raises an alert that names the shard.
+//! Faults of everyday operation, most from the trackers of other failover tools. Each heals, or raises an
+//! alert that names the shard.
 
 use super::Scenario;
 use super::silent::kill_sessions;
+use crate::ha::hosts::MANAGER;
 use crate::harness::wait::eventually;
+use crate::schema_change::stored_objects::run;
+use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 
@@ -35,10 +39,18 @@ pub enum Incident {
     ErrantReplica,
     /// yoshinorim/mha4mysql-manager#38: the primary dies while no replica's applier runs.
     StoppedAppliers,
+    /// No connection is free, but those of the proxies stay open.
+    NoFreeConnection,
+    /// The management account is locked.
+    LockedManager,
+    /// The primary dies while the replicas' appliers wait for row locks.
+    LockedRows,
+    /// The primary dies after its replicas were given a delay.
+    DelayedReplicas,
 }
 
 impl Incident {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 15] = [
         Self::TooManyConnections,
         Self::ReadOnly,
         Self::OfflineMode,
@@ -50,13 +62,21 @@ impl Incident {
         Self::ResetReplica,
         Self::ErrantReplica,
         Self::StoppedAppliers,
+        Self::NoFreeConnection,
+        Self::LockedManager,
+        Self::LockedRows,
+        Self::DelayedReplicas,
     ];
 }
 
 impl Scenario<'_> {
     pub(super) async fn run_incident(&mut self, incident: Incident) -> Duration {
         match incident {
-            Incident::TooManyConnections => self.exhaust_connections().await,
+            Incident::TooManyConnections => self.exhaust_connections(OF_PROXIES).await,
+            Incident::NoFreeConnection => self.exhaust_connections("FALSE").await,
+            Incident::LockedManager => return self.lock_manager().await,
+            Incident::LockedRows => return self.lock_rows().await,
+            Incident::DelayedReplicas => return self.delay_replicas().await,
             Incident::ReadOnly => self.administer(0, "SET GLOBAL read_only = ON").await,
             Incident::OfflineMode => return self.take_offline().await,
             Incident::SemiSyncSetting => self.change_semi_sync().await,
@@ -94,7 +114,8 @@ impl Scenario<'_> {
         self.administer(member, &sql).await;
     }
 
-    async fn exhaust_connections(&mut self) {
+    /// `killed` is a condition on the process list.
+    async fn exhaust_connections(&mut self, killed: &str) {
         let mut holders = Vec::new();
         for _ in 0..12 {
             holders.push(self.member(0).connect_as_root().await);
@@ -103,7 +124,7 @@ impl Scenario<'_> {
         root.query_drop("SET GLOBAL max_connections = 10")
             .await
             .unwrap();
-        kill_sessions(root, OF_PROXIES).await;
+        kill_sessions(root, killed).await;
         self.until_alert("CommitsStalled").await;
         assert_eq!(self.primary().await, self.members[0]);
         root.query_drop("SET GLOBAL max_connections = DEFAULT")
@@ -125,6 +146,47 @@ impl Scenario<'_> {
         let outage = self.first_commit().await;
         self.administer(0, &online).await;
         outage
+    }
+
+    async fn lock_manager(&mut self) -> Duration {
+        let alter = |state| format!("ALTER USER {}@'%' ACCOUNT {state}", MANAGER.0);
+        self.administer(0, &alter("LOCK")).await;
+        let sessions = format!("user = '{}'", MANAGER.0);
+        kill_sessions(&mut self.member(0).connect_as_root().await, &sessions).await;
+        let outage = self.failover().await;
+        self.administer(0, &alter("UNLOCK")).await;
+        outage
+    }
+
+    async fn lock_rows(&mut self) -> Duration {
+        let mut holders = Vec::new();
+        for replica in 1..self.members.len() {
+            let mut holder = self.member(replica).connect().await;
+            let lock = "SELECT * FROM bank.entries_auto LOCK IN SHARE MODE";
+            run(&mut holder, &["BEGIN", lock]).await;
+            holders.push(holder);
+        }
+        self.until_alert("ReplicaLagging").await;
+        self.signal_primary("-KILL").await
+    }
+
+    async fn delay_replicas(&mut self) -> Duration {
+        let change = self.by_flavor(
+            "MASTER TO MASTER_DELAY",
+            "REPLICATION SOURCE TO SOURCE_DELAY",
+        );
+        for replica in 1..self.members.len() {
+            let delay = format!("STOP REPLICA; CHANGE {change} = 3600; START REPLICA");
+            self.administer(replica, &delay).await;
+            let mut server = self.member(replica).connect().await;
+            eventually("the delay is removed", async || {
+                let status: Option<Row> = server.query_first("SHOW REPLICA STATUS").await.unwrap();
+                status.is_some_and(|status| status.get("SQL_Delay") == Some(0))
+            })
+            .await;
+        }
+        self.cluster.repair().await;
+        self.signal_primary("-KILL").await
     }
 
     async fn change_semi_sync(&mut self) {

@@ -6,6 +6,7 @@ use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
@@ -14,6 +15,10 @@ use tokio::task::JoinHandle;
 pub enum SilentFault {
     /// A rotation fails. MariaDB goes on without a binlog, and MySQL aborts.
     ClosedBinlog,
+    /// It then commits, and restarts before the failover leader has probed it.
+    BrieflyClosedBinlog,
+    /// A DBA turns semi-sync off while the replicas are away, and the primary crashes.
+    DisabledSemiSync,
     ResetBinlog,
     /// It restarts with `binlog_ignore_db`, before any proxy notices.
     FilteredBinlog,
@@ -30,8 +35,10 @@ pub enum SilentFault {
 }
 
 impl SilentFault {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::ClosedBinlog,
+        Self::BrieflyClosedBinlog,
+        Self::DisabledSemiSync,
         Self::ResetBinlog,
         Self::FilteredBinlog,
         Self::FilteredReplica,
@@ -54,6 +61,8 @@ impl Scenario<'_> {
     pub(super) async fn run_silent(&mut self, fault: SilentFault) -> Duration {
         match fault {
             SilentFault::ClosedBinlog => self.close_binlog().await,
+            SilentFault::BrieflyClosedBinlog => self.close_binlog_briefly().await,
+            SilentFault::DisabledSemiSync => self.disable_semi_sync().await,
             SilentFault::ResetBinlog => self.reset_binlog().await,
             SilentFault::FilteredBinlog => self.filter_binlog().await,
             SilentFault::FilteredReplica => self.filter_replica().await,
@@ -73,12 +82,16 @@ impl Scenario<'_> {
         }
     }
 
-    async fn close_binlog(&mut self) -> Duration {
+    async fn fail_rotation(&mut self) {
         let mut root = self.member(0).connect_as_root().await;
-        let (call, mut blocker) = self.start_blocked_call().await;
         self.member(0).limit_files(3);
         root.query_drop("FLUSH BINARY LOGS").await.unwrap_err();
         self.member(0).limit_files(1_024);
+    }
+
+    async fn close_binlog(&mut self) -> Duration {
+        let (call, mut blocker) = self.start_blocked_call().await;
+        self.fail_rotation().await;
         let _ = blocker.query_drop("ROLLBACK").await;
         let outage = self.failover().await;
         assert!(
@@ -121,6 +134,80 @@ impl Scenario<'_> {
         })
         .await;
         (call, blocker)
+    }
+
+    /// Creates the table `notes` on s1, and freezes the failover leader. Returns a client of the other proxy.
+    async fn client_without_leader(&mut self) -> Conn {
+        let leader = self.cluster.leader();
+        let mut client = self.cluster.proxies[1 - leader].connect().await;
+        let setup = [
+            "USE bank",
+            "CREATE TABLE notes (id INT PRIMARY KEY) SHARD BY SINGLE ON s1",
+            "INSERT INTO notes VALUES (0)",
+        ];
+        run(&mut client, &setup).await;
+        self.cluster.proxies[leader].signal("-STOP");
+        client
+    }
+
+    /// Drops the table `notes`, and returns its number of rows, on which all servers must agree.
+    async fn count_notes(&mut self) -> u32 {
+        self.cluster.repair().await;
+        let mut counts = BTreeSet::new();
+        eventually("all servers have the same notes", async || {
+            counts.clear();
+            for member in 0..self.members.len() {
+                let mut server = self.member(member).connect().await;
+                let count = server.query_first::<u32, _>("SELECT COUNT(*) FROM bank.notes");
+                counts.insert(count.await.unwrap());
+            }
+            counts.len() == 1
+        })
+        .await;
+        self.transfers.resume_everywhere().await;
+        run(&mut self.client().await, &["DROP TABLE notes"]).await;
+        counts.pop_first().flatten().unwrap()
+    }
+
+    async fn close_binlog_briefly(&mut self) -> Duration {
+        let mut client = self.client_without_leader().await;
+        self.fail_rotation().await;
+        let _ = client.query_drop("INSERT INTO notes VALUES (1)").await;
+        self.member(0).kill();
+        self.member(0).revive();
+        self.signal_proxies("-CONT");
+        let outage = self.first_commit().await;
+        self.count_notes().await;
+        outage
+    }
+
+    async fn disable_semi_sync(&mut self) -> Duration {
+        let mut root = self.member(0).connect_as_root().await;
+        let mut client = self.client_without_leader().await;
+        let replicas = format!(
+            "{} {}",
+            self.member(1).address.clone(),
+            self.member(2).address
+        );
+        network(&["cut", &self.member(0).address, &replicas]);
+        let write =
+            tokio::spawn(async move { client.query_drop("INSERT INTO notes VALUES (1)").await });
+        // An OK within 100 ms may be trusted, as docs/decisions/high-availability.md explains.
+        tokio::time::sleep(Duration::from_millis(600)).await;
+        let role = self.by_flavor("master", "source");
+        run(
+            &mut root,
+            &[&format!("SET GLOBAL rpl_semi_sync_{role}_enabled = OFF")],
+        )
+        .await;
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        self.member(0).kill();
+        self.signal_proxies("-CONT");
+        let outage = self.failover().await;
+        let is_acknowledged = write.await.unwrap().is_ok();
+        let notes = self.count_notes().await;
+        assert!(!is_acknowledged || notes == 2, "the write is lost");
+        outage
     }
 
     async fn reset_binlog(&mut self) -> Duration {
@@ -166,7 +253,8 @@ impl Scenario<'_> {
         );
         self.administer(1, &format!("{filter}; START REPLICA"))
             .await;
-        self.until_alert("remove replicate_wild_ignore_table").await;
+        self.until_alert("default of replicate_wild_ignore_table")
+            .await;
         self.cluster
             .until("s1", "the replica does not count", |all| {
                 all[1]["acknowledges"] == false
