@@ -211,7 +211,7 @@ impl InstanceConn {
             .any(|t| t.is_system && t.waits_for_lock() && t.age_s >= behind_s))
     }
 
-    /// If a transaction waits for a row lock, kills the clients that hold any. Returns true if there were any.
+    /// If a transaction waits for a row lock, kills the clients that hold one. Returns true if any did.
     pub(super) async fn kill_row_lock_holders(&mut self) -> Result<bool, InstanceError> {
         if self
             .row_locks_listed_at

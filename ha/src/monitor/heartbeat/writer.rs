@@ -91,7 +91,7 @@ impl HeartbeatWriter {
             *self = Self::default();
             return WriteOutcome::Failed(why);
         }
-        // The health check has the management account. If it goes on failing, the proxy refuses all statements.
+        // The health check uses the management account, and its failure makes the proxy refuse statements.
         if handle.health.status() != HealthStatus::Up
             && matches!(probe, Some(Err((ProbeFailure::Rejected, _))))
             && let Err(error) = log_in(handle.privileged_login()).await

@@ -119,8 +119,15 @@ impl Branches {
             Err(ExecError::Gone) => Err(ExecError::Gone),
             Err(failure) => {
                 // A procedure may have committed before it began the transaction that is lost.
-                let has_committed = matches!(&failure, ExecError::Error(e) if e.code().number == ER_ERROR_DURING_COMMIT);
-                let lost = self.check_aborted().await.err().filter(|_| !has_committed);
+                let may_have_committed = matches!(
+                    &failure,
+                    ExecError::Error(error) if error.code().number == ER_ERROR_DURING_COMMIT
+                );
+                let lost = self
+                    .check_aborted()
+                    .await
+                    .err()
+                    .filter(|_| !may_have_committed);
                 // An in-doubt outcome takes precedence: the client must learn of it first.
                 let is_in_doubt =
                     matches!(&failure, ExecError::Error(e) if e.retry() == AfterCheck);

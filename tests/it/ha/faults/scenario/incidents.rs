@@ -162,7 +162,8 @@ impl Scenario<'_> {
         let mut holders = Vec::new();
         for replica in 1..self.members.len() {
             let mut holder = self.member(replica).connect().await;
-            let lock = "SELECT * FROM bank.entries_auto LOCK IN SHARE MODE";
+            // A scan of the bank's tables could wait for a prepared branch, and block its commit.
+            let lock = "SELECT * FROM shardwright_sys.heartbeat LOCK IN SHARE MODE";
             run(&mut holder, &["BEGIN", lock]).await;
             holders.push(holder);
         }
