@@ -157,6 +157,8 @@ pub struct ServerStatus {
     pub is_binlog_closed: bool,
     /// The settings with which the server, as a replica, skips or alters transactions.
     pub lossy_settings: BTreeSet<String>,
+    /// True if the applier waits for a row that a prepared XA branch has locked.
+    pub is_applier_deadlocked: bool,
     /// Number of commits acknowledged so far.
     pub acknowledged_commits: u64,
     /// True if the server acknowledges what it receives, or would after reconnecting.
@@ -438,6 +440,12 @@ impl<'a> ReplicaSet<'a> {
         let primary = self.reported(self.shard.primary());
         primary.is_some_and(|status| status.is_binlog_closed)
             && !self.shard.replication.has_binlog_gap
+    }
+
+    /// Returns true if a replica's applier has long waited for an XA branch that the primary has ended.
+    pub(crate) fn has_orphaned_branch(&self, replica: &Instance) -> bool {
+        let detector = self.seen.detectors.get(&replica.id);
+        detector.is_some_and(|detector| detector.deadlocked_for >= self.policy.failed_after * 2)
     }
 
     /// Returns true if an instance is at most about a second behind the primary.

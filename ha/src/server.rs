@@ -5,6 +5,7 @@ mod events;
 mod liveness;
 mod lossy_settings;
 mod process_list;
+mod row_locks;
 mod status;
 
 pub(crate) use actions::ReplicationLogin;
@@ -120,6 +121,7 @@ pub struct InstanceConn {
     /// True if MySQL has loaded the semi-sync plugins whose variables say `source` and `replica`.
     has_new_plugins: bool,
     commit_sample: Option<process_list::CommitSample>,
+    applier_sample: Option<row_locks::ApplierSample>,
     row_locks_listed_at: Option<Instant>,
     /// The replication that the last probe or liveness check found.
     last_source: Option<SourceStatus>,
@@ -155,6 +157,7 @@ impl InstanceConn {
             with_tls: login.tls_ca.is_some(),
             has_new_plugins: false,
             commit_sample: None,
+            applier_sample: None,
             row_locks_listed_at: None,
             last_source: None,
             has_binlog_filter: None,

@@ -44,6 +44,9 @@ impl<T: PartialEq> Unchanged<T> {
 pub(super) struct StallDetector {
     executed: Unchanged<GtidSet>,
     receiver_position: Unchanged<u64>,
+    deadlock_position: Unchanged<GtidSet>,
+    /// How long its applier has waited for a prepared XA branch.
+    pub deadlocked_for: Duration,
 }
 
 impl StallDetector {
@@ -54,6 +57,10 @@ impl StallDetector {
         policy: &FailoverPolicy,
         now: Duration,
     ) -> Option<String> {
+        let deadlock = status
+            .is_applier_deadlocked
+            .then(|| status.executed.clone());
+        self.deadlocked_for = self.deadlock_position.record(deadlock, now);
         let commit = status.slow_commit;
         let committing_for = self
             .executed

@@ -77,6 +77,10 @@ impl<'a> ReplicaSet<'a> {
         let has_skipped = self.heartbeat_on(replica) == Some(HeartbeatState::Skipped)
             && self.primary().is_some()
             && status.replicates_from(self.shard.primary());
+        // Such a replica still stores what it acknowledges, so it is given up only if commits can go on.
+        let is_stuck = self.has_orphaned_branch(replica)
+            && self.primary().is_some()
+            && !self.policy.waits_for_replica;
         if let Some(name) = status
             .lossy_settings
             .first()
@@ -85,6 +89,8 @@ impl<'a> ReplicaSet<'a> {
             Some(format!("it has replicated with {name}"))
         } else if status.is_binlog_closed {
             Some("its binlog has a gap".to_string())
+        } else if is_stuck {
+            Some("its applier waits for an XA branch that the primary has ended".to_string())
         } else {
             has_skipped.then(|| "it lacks a row that its GTIDs include".to_string())
         }

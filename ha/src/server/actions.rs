@@ -173,6 +173,7 @@ impl InstanceConn {
         // A commit that waits for an acknowledgement must find its client gone when semi-sync ends.
         self.kill_matching(CLIENTS).await?;
         self.protect().await?;
+        self.end_applier_deadlock().await?;
         self.detach().await?;
         // They would keep the binlog from being reset.
         self.kill_matching("COMMAND LIKE 'Binlog Dump%'").await?;

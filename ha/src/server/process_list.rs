@@ -11,8 +11,6 @@ use supervisor::Backoff;
 
 /// How often the threads of a server that commits nothing are listed.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
-/// `INNODB_TRX` is refreshed only after nobody has read it for 100 ms.
-const ROW_LOCKS_INTERVAL: Duration = Duration::from_millis(500);
 /// A thread that waits for disk space checks once a second whether it was killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const KILL_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -22,6 +20,11 @@ const SLOW_S: u64 = 2;
 const WAITING_FOR_SPACE: [&str; 2] = [
     "waiting for someone to free space",
     "waiting for disk space",
+];
+/// The states of an applier thread that waits for an earlier one, on MariaDB and on MySQL.
+const WAITING_FOR_COMMIT_ORDER: [&str; 2] = [
+    "waiting for prior transaction to commit",
+    "waiting for preceding transaction to commit",
 ];
 /// The states in which a thread writes a commit.
 const COMMITTING: [&str; 4] = [
@@ -41,11 +44,12 @@ pub(super) struct CommitSample {
 }
 
 /// A row of the process list, in lower case.
-struct Thread {
-    id: u64,
-    is_system: bool,
+#[derive(Clone)]
+pub(super) struct Thread {
+    pub id: u64,
+    pub is_system: bool,
     /// Its client gets no response.
-    is_killed: bool,
+    pub is_killed: bool,
     age_s: u64,
     state: String,
     statement: String,
@@ -89,6 +93,10 @@ impl Thread {
         self.state.starts_with("waiting for ") && self.state.ends_with(" lock")
     }
 
+    pub(super) fn waits_for_commit_order(&self) -> bool {
+        WAITING_FOR_COMMIT_ORDER.contains(&self.state.as_str())
+    }
+
     fn writes_relay_log(&self) -> bool {
         self.is_system && (self.waits_for_space() || self.state.starts_with("queueing"))
     }
@@ -108,7 +116,7 @@ fn hanging_probe(threads: Vec<Thread>) -> Option<InstanceError> {
 }
 
 impl InstanceConn {
-    async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
+    pub(super) async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
         let is_used = |name: &[u8]| {
             matches!(
                 name,
@@ -209,34 +217,6 @@ impl InstanceConn {
         Ok(threads
             .iter()
             .any(|t| t.is_system && t.waits_for_lock() && t.age_s >= behind_s))
-    }
-
-    /// If a transaction waits for a row lock, kills the clients that hold one. Returns true if any did.
-    pub(super) async fn kill_row_lock_holders(&mut self) -> Result<bool, InstanceError> {
-        if self
-            .row_locks_listed_at
-            .is_some_and(|at| at.elapsed() < ROW_LOCKS_INTERVAL)
-        {
-            return Ok(false);
-        }
-        self.row_locks_listed_at = Some(Instant::now());
-        let sql = "SELECT trx_mysql_thread_id AS id, trx_state AS state \
-            FROM information_schema.INNODB_TRX WHERE trx_rows_locked > 0 OR trx_state = 'LOCK WAIT'";
-        let holders = self.rows(sql).await?;
-        if holders.iter().all(|row| text(row, "state") != "LOCK WAIT") {
-            return Ok(false);
-        }
-        let holds_locks = |thread: &Thread| {
-            holders
-                .iter()
-                .any(|row| number::<u64>(row, "id") == thread.id)
-        };
-        let mut threads = self.threads().await?;
-        threads.retain(|thread| !thread.is_system && !thread.is_killed && holds_locks(thread));
-        for thread in &threads {
-            self.kill(thread.id).await?;
-        }
-        Ok(!threads.is_empty())
     }
 
     /// Kills a MySQL receiver that waits for disk space, which STOP REPLICA would wait for. Returns true if

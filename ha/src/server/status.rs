@@ -211,6 +211,9 @@ impl InstanceConn {
             0 => self.slow_commit(&executed).await?,
             _ => None,
         };
+        let has_work =
+            source.as_ref().is_some_and(|s| s.is_applying) && !executed.contains(&received);
+        let is_applier_deadlocked = has_work && self.is_applier_deadlocked(&executed).await?;
         let ack_clients = number(&counters, "rpl_semi_sync_source_clients");
         let stranded = match (waiting_commits, ack_clients) {
             (1.., 0) => self.stranded_commits().await?,
@@ -237,6 +240,7 @@ impl InstanceConn {
             stranded,
             lossy_settings,
             is_binlog_closed,
+            is_applier_deadlocked,
             waiting_commits,
             acknowledged_commits: number(&counters, "rpl_semi_sync_source_yes_tx"),
             may_acknowledge: is_on(&variables, "rpl_semi_sync_replica_enabled")

@@ -424,6 +424,7 @@ impl Servers {
             lossy_settings: BTreeSet::from_iter(
                 shows_filter.then(|| "replicate_ignore_db".to_string()),
             ),
+            is_applier_deadlocked: false,
             identity: n.to_string(),
             is_durable: !server.lacks_durability,
             slow_commit: (server.is_disk_stalled && is_committing).then(SlowCommit::default),

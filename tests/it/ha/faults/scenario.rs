@@ -398,7 +398,13 @@ impl Scenario<'_> {
     /// The replica applies no transfer until the connection is dropped.
     async fn block_applier(&mut self, replica: usize) -> Conn {
         let mut blocker = self.member(replica).connect().await;
-        run(&mut blocker, &["LOCK TABLES bank.entries_auto READ"]).await;
+        // The lock may wait for a prepared branch, whose commit then waits behind it.
+        run(&mut blocker, &["SET lock_wait_timeout = 2"]).await;
+        eventually("the table is locked", async || {
+            let lock = "LOCK TABLES bank.entries_auto READ";
+            blocker.query_drop(lock).await.is_ok()
+        })
+        .await;
         blocker
     }
 

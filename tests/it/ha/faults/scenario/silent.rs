@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
+const CREATE_NOTES: &str = "CREATE TABLE notes (id INT PRIMARY KEY) SHARD BY SINGLE ON s1";
+
 /// A fault of the primary, unless its name says otherwise.
 #[derive(Debug, Clone, Copy)]
 pub enum SilentFault {
@@ -19,6 +21,8 @@ pub enum SilentFault {
     BrieflyClosedBinlog,
     /// A DBA turns semi-sync off while the replicas are away, and the primary crashes.
     DisabledSemiSync,
+    /// It rolls back a prepared XA branch without logging that, as MySQL can after a KILL.
+    UnloggedRollback,
     ResetBinlog,
     /// It restarts with `binlog_ignore_db`, before any proxy notices.
     FilteredBinlog,
@@ -35,7 +39,8 @@ pub enum SilentFault {
 }
 
 impl SilentFault {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
+        Self::UnloggedRollback,
         Self::ClosedBinlog,
         Self::BrieflyClosedBinlog,
         Self::DisabledSemiSync,
@@ -63,6 +68,7 @@ impl Scenario<'_> {
             SilentFault::ClosedBinlog => self.close_binlog().await,
             SilentFault::BrieflyClosedBinlog => self.close_binlog_briefly().await,
             SilentFault::DisabledSemiSync => self.disable_semi_sync().await,
+            SilentFault::UnloggedRollback => self.orphan_branch().await,
             SilentFault::ResetBinlog => self.reset_binlog().await,
             SilentFault::FilteredBinlog => self.filter_binlog().await,
             SilentFault::FilteredReplica => self.filter_replica().await,
@@ -140,11 +146,7 @@ impl Scenario<'_> {
     async fn client_without_leader(&mut self) -> Conn {
         let leader = self.cluster.leader();
         let mut client = self.cluster.proxies[1 - leader].connect().await;
-        let setup = [
-            "USE bank",
-            "CREATE TABLE notes (id INT PRIMARY KEY) SHARD BY SINGLE ON s1",
-            "INSERT INTO notes VALUES (0)",
-        ];
+        let setup = ["USE bank", CREATE_NOTES, "INSERT INTO notes VALUES (0)"];
         run(&mut client, &setup).await;
         self.cluster.proxies[leader].signal("-STOP");
         client
@@ -207,6 +209,29 @@ impl Scenario<'_> {
         let is_acknowledged = write.await.unwrap().is_ok();
         let notes = self.count_notes().await;
         assert!(!is_acknowledged || notes == 2, "the write is lost");
+        outage
+    }
+
+    async fn orphan_branch(&mut self) -> Duration {
+        let mut client = self.client().await;
+        let insert = "INSERT INTO bank.notes VALUES (1)";
+        run(&mut client, &[CREATE_NOTES]).await;
+        let prepare = [
+            "XA START 'orphan'",
+            insert,
+            "XA END 'orphan'",
+            "XA PREPARE 'orphan'",
+        ];
+        run(&mut self.member(0).connect_as_root().await, &prepare).await;
+        self.administer(0, "XA ROLLBACK 'orphan'").await;
+        run(&mut client, &[insert]).await;
+        self.cluster
+            .until("s1", "a replica is given up", |all| {
+                all.iter().any(|i| i["state"] != "active")
+            })
+            .await;
+        let outage = self.first_commit().await;
+        assert_eq!(self.count_notes().await, 1);
         outage
     }
 
