@@ -172,8 +172,8 @@ impl InstanceConn {
         self.mark(TermMarker::None).await?;
         // A commit that waits for an acknowledgement must find its client gone when semi-sync ends.
         self.kill_matching(CLIENTS).await?;
-        self.protect().await?;
         self.end_applier_deadlock().await?;
+        self.protect().await?;
         self.detach().await?;
         // They would keep the binlog from being reset.
         self.kill_matching("COMMAND LIKE 'Binlog Dump%'").await?;

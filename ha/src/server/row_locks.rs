@@ -80,13 +80,16 @@ impl InstanceConn {
 
     /// On a server that is to be overwritten: frees an applier that STOP REPLICA would wait for.
     pub(super) async fn end_applier_deadlock(&mut self) -> Result<(), InstanceError> {
-        if !waits_for_prepared_branch(&self.contending_lockers().await?) {
-            return Ok(());
+        let mut lockers = self.contending_lockers().await?;
+        // MariaDB retries the transaction of a killed applier thread.
+        if self.mariadb && !lockers.is_empty() {
+            return self.roll_back_prepared().await;
         }
-        if !self.mariadb {
-            self.set_globals(&["super_read_only = OFF"]).await?;
+        lockers.retain(|locker| locker.is_waiting);
+        for thread in lockers.into_iter().filter_map(|locker| locker.thread) {
+            self.kill(thread.id).await?;
         }
-        self.roll_back_prepared().await
+        Ok(())
     }
 
     /// Returns true if the applier waits for a prepared XA branch, which only it could end. It costs no

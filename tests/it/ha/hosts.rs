@@ -151,6 +151,9 @@ impl Host {
         {
             return;
         }
+        // Killed with a closed binlog, MariaDB may refuse to start until it has run once with this option.
+        let recovery = (self.process.is_some() && self.asks_for_heuristic_recovery())
+            .then_some("--tc-heuristic-recover=rollback");
         let log = std::fs::File::options()
             .create(true)
             .append(true)
@@ -158,12 +161,19 @@ impl Host {
         let process = Command::new("nsenter")
             .args(["--net", "--target", &self.namespace.id().to_string()])
             .args(&self.command)
+            .args(recovery)
             .envs(cached_install_env())
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log.unwrap())
             .spawn();
         self.process = Some(process.unwrap());
+    }
+
+    fn asks_for_heuristic_recovery(&self) -> bool {
+        let log = self.log();
+        let mut last_lines = log.lines().rev().take(2);
+        last_lines.any(|line| line.contains("--tc-heuristic-recover switch"))
     }
 
     /// Kills the process with `kill -9`.
