@@ -161,9 +161,10 @@ impl Scenario<'_> {
             for member in 0..self.members.len() {
                 let mut server = self.member(member).connect().await;
                 let count = server.query_first::<u32, _>("SELECT COUNT(*) FROM bank.notes");
-                counts.insert(count.await.unwrap());
+                // A lagging replica does not have the table yet.
+                counts.insert(count.await.ok().flatten());
             }
-            counts.len() == 1
+            counts.len() == 1 && !counts.contains(&None)
         })
         .await;
         self.transfers.resume_everywhere().await;
