@@ -83,6 +83,15 @@ fn is_deadlocked(set: &ReplicaSet<'_>) -> bool {
         })
 }
 
+/// Returns the tasks that get appliers past a partial XA transaction. Without a primary to fetch from, the
+/// relay log cannot be discarded, but a single-threaded applier rolls that part back.
+fn pass_partial_branches(set: &ReplicaSet<'_>) -> Vec<InstanceTask> {
+    let stopped = members(set).into_iter().filter(|(replica, status)| {
+        set.is_trusted(replica) && status.has_stopped_at_partial_branch()
+    });
+    Vec::from_iter(stopped.map(|(replica, _)| (replica.id, ServerAction::StartSerialApplier)))
+}
+
 /// Returns the step for a blocked failover: a replica whose applier has stopped may yet become a candidate.
 fn resume_appliers(set: &ReplicaSet<'_>) -> NextStep {
     let stopped = members(set).into_iter().filter(|(replica, status)| {
@@ -94,8 +103,9 @@ fn resume_appliers(set: &ReplicaSet<'_>) -> NextStep {
                 .as_ref()
                 .is_some_and(|source| source.applier_errno == 0)
     });
-    let tasks =
+    let mut tasks =
         Vec::from_iter(stopped.map(|(replica, _)| (replica.id, ServerAction::StartApplier)));
+    tasks.extend(pass_partial_branches(set));
     if tasks.is_empty() {
         NextStep::Idle
     } else {

@@ -14,7 +14,7 @@ use errors::number::{
     ER_ACCESS_DENIED_ERROR, ER_BINLOG_FATAL_ERROR, ER_MASTER_FATAL_ERROR_READING_BINLOG,
     ER_REPLICA_FATAL_ERROR, ER_REPLICA_RELAY_LOG_READ_FAILURE, ER_REPLICA_RELAY_LOG_WRITE_FAILURE,
     ER_SERVER_SOURCE_FATAL_ERROR_READING_BINLOG, ER_SLAVE_RELAY_LOG_READ_FAILURE,
-    ER_SLAVE_RELAY_LOG_WRITE_FAILURE,
+    ER_SLAVE_RELAY_LOG_WRITE_FAILURE, ER_XAER_RMFAIL,
 };
 use primary_history::PrimaryHistory;
 use shard::{GtidSet, TermMarker};
@@ -378,6 +378,17 @@ impl ServerStatus {
     pub fn cannot_read_relay_log(&self) -> bool {
         let source = self.source.as_ref();
         source.is_some_and(|s| RELAY_LOG_READ_FAILURE.contains(&s.applier_errno))
+            || self.has_stopped_at_partial_branch()
+    }
+
+    /// Returns true if MySQL's multi-threaded applier has stopped at the first part of an XA transaction,
+    /// which the receiver leaves in the relay log if it reconnects in the middle of one.
+    pub(crate) fn has_stopped_at_partial_branch(&self) -> bool {
+        self.source.as_ref().is_some_and(|source| {
+            !source.is_applying
+                && source.applier_errno == ER_XAER_RMFAIL
+                && source.error.starts_with("Coordinator stopped")
+        })
     }
 
     /// Returns true if the server has, or can still apply, all that it has received. MariaDB discards the

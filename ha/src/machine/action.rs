@@ -63,6 +63,8 @@ pub enum ServerAction {
     },
     /// Start the applier alone. MariaDB keeps the relay log only if the receiver has not stopped.
     StartApplier,
+    /// On MySQL: start the applier alone and single-threaded, until it stops again.
+    StartSerialApplier,
     /// Stop receiving and acknowledging. The applier continues.
     StopReceiver,
     /// Like `StopReceiver`, and do not acknowledge if the receiver is started again.
@@ -89,7 +91,7 @@ impl ServerAction {
                 "started its replication, with semi-sync"
             }
             Self::StartReplication { .. } => "started its replication, without semi-sync",
-            Self::StartApplier => "started its applier",
+            Self::StartApplier | Self::StartSerialApplier => "started its applier",
             Self::PrepareForPromotion
             | Self::Disconnect(_)
             | Self::StopReceiver

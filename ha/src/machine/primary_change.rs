@@ -98,6 +98,11 @@ impl FailoverMachine {
                 "replication did not stop",
             );
         }
+        let mut starts = super::pass_partial_branches(set);
+        starts.retain(|task| !self.attempts.contains_key(task));
+        if !starts.is_empty() {
+            return Ok(NextStep::Run(starts));
+        }
         let candidate = select_candidate(set, change.to)?;
         let Some(status) = set
             .status(candidate)

@@ -82,6 +82,7 @@ impl InstanceConn {
                 self.start_replication(acknowledge, policy).await
             }
             ServerAction::StartApplier => self.run("START REPLICA SQL_THREAD").await,
+            ServerAction::StartSerialApplier => self.start_serial_applier().await,
             ServerAction::StopReceiver => self.stop_receiver().await,
             ServerAction::Mute => {
                 self.stop_receiver().await?;
@@ -321,6 +322,17 @@ impl InstanceConn {
         self.run("STOP REPLICA").await?;
         let threads = format!("replica_parallel_threads = {APPLIER_THREADS}");
         self.set_globals(&[&threads]).await
+    }
+
+    /// MySQL reads the number of workers only when the applier starts.
+    async fn start_serial_applier(&mut self) -> Result<(), InstanceError> {
+        let read = "SELECT @@global.replica_parallel_workers";
+        let workers: u32 = self.conn.query_first(read).await?.unwrap_or_default();
+        self.set_globals(&["replica_parallel_workers = 0"]).await?;
+        let started = self.run("START REPLICA SQL_THREAD").await;
+        let restore = format!("replica_parallel_workers = {workers}");
+        self.set_globals(&[&restore]).await?;
+        started
     }
 
     async fn start_replication(

@@ -537,7 +537,9 @@ impl Servers {
             ServerAction::StartReplication { acknowledge } => {
                 return server.start_replication(acknowledge);
             }
-            ServerAction::StartApplier => server.is_applying = true,
+            ServerAction::StartApplier | ServerAction::StartSerialApplier => {
+                server.is_applying = true
+            }
             ServerAction::StopReceiver if bug == Some(Bug::ReceiverKeepsRunning) => {
                 server.is_reported_stopped = true;
             }

@@ -2,9 +2,9 @@
 //! alert that names the shard.
 
 use super::Scenario;
-use super::silent::kill_sessions;
+use super::silent::{CREATE_NOTES, kill_sessions};
 use crate::ha::hosts::MANAGER;
-use crate::harness::wait::eventually;
+use crate::harness::wait::{eventually, within_deadline};
 use crate::schema_change::stored_objects::run;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
@@ -47,10 +47,14 @@ pub enum Incident {
     LockedRows,
     /// The primary dies after its replicas were given a delay.
     DelayedReplicas,
+    /// A replica's receiver reconnects in the middle of an XA transaction.
+    PartialBranch,
+    /// All receivers do so, and the primary dies.
+    PartialBranchOnAll,
 }
 
 impl Incident {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::TooManyConnections,
         Self::ReadOnly,
         Self::OfflineMode,
@@ -66,6 +70,8 @@ impl Incident {
         Self::LockedManager,
         Self::LockedRows,
         Self::DelayedReplicas,
+        Self::PartialBranch,
+        Self::PartialBranchOnAll,
     ];
 }
 
@@ -98,6 +104,8 @@ impl Scenario<'_> {
             Incident::RepointedReplica => self.repoint(1, 2).await,
             Incident::ResetReplica => self.administer(1, "STOP REPLICA; RESET REPLICA ALL").await,
             Incident::ErrantReplica => self.add_errant_transaction().await,
+            Incident::PartialBranch => self.interrupt_receiver().await,
+            Incident::PartialBranchOnAll => return self.interrupt_receivers_and_kill().await,
         }
         self.first_commit().await
     }
@@ -238,6 +246,61 @@ impl Scenario<'_> {
         self.member(0).kill();
         self.signal_proxies("-CONT");
         self.failover().await
+    }
+
+    /// Commits an XA transaction whose large row interrupts the receivers of these replicas, so that their
+    /// relay logs have its first part twice.
+    async fn interrupt_branch(&mut self, replicas: &[usize]) {
+        let limit = |bytes| {
+            format!(
+                "STOP REPLICA IO_THREAD; SET GLOBAL slave_max_allowed_packet = {bytes}; \
+                 START REPLICA IO_THREAD"
+            )
+        };
+        for replica in replicas {
+            self.administer(*replica, &limit("65536")).await;
+        }
+        let branch = [
+            "XA START 'partial'",
+            "INSERT INTO bank.notes VALUES (1, '')",
+            "INSERT INTO bank.notes VALUES (2, REPEAT('x', 1000000))",
+            "XA END 'partial'",
+            "XA PREPARE 'partial'",
+            "XA COMMIT 'partial'",
+        ];
+        let mut primary = self.member(0).connect_as_root().await;
+        let commit = tokio::spawn(async move { run(&mut primary, &branch).await });
+        for replica in replicas {
+            let mut server = self.member(*replica).connect().await;
+            eventually("the receiver fails", async || {
+                let status: Option<Row> = server.query_first("SHOW REPLICA STATUS").await.unwrap();
+                let error = status.and_then(|status| status.get::<String, _>("Last_IO_Error"));
+                error.is_some_and(|error| error.contains("packet"))
+            })
+            .await;
+        }
+        for replica in replicas {
+            self.administer(*replica, &limit("DEFAULT")).await;
+        }
+        within_deadline("the commit", commit).await.unwrap();
+    }
+
+    async fn interrupt_receiver(&mut self) {
+        run(&mut self.client().await, &[CREATE_NOTES]).await;
+        self.interrupt_branch(&[1]).await;
+        assert_eq!(self.count_notes().await, 2);
+    }
+
+    async fn interrupt_receivers_and_kill(&mut self) -> Duration {
+        run(&mut self.client().await, &[CREATE_NOTES]).await;
+        // The leader would fetch the relay logs again at once.
+        self.signal_proxies("-STOP");
+        self.interrupt_branch(&[1, 2]).await;
+        self.member(0).kill();
+        self.signal_proxies("-CONT");
+        let outage = self.failover().await;
+        assert_eq!(self.count_notes().await, 2);
+        outage
     }
 
     async fn add_errant_transaction(&mut self) {

@@ -10,7 +10,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-const CREATE_NOTES: &str = "CREATE TABLE notes (id INT PRIMARY KEY) SHARD BY SINGLE ON s1";
+pub(super) const CREATE_NOTES: &str =
+    "CREATE TABLE notes (id INT PRIMARY KEY, body LONGBLOB) SHARD BY SINGLE ON s1";
 
 /// A fault of the primary, unless its name says otherwise.
 #[derive(Debug, Clone, Copy)]
@@ -146,14 +147,18 @@ impl Scenario<'_> {
     async fn client_without_leader(&mut self) -> Conn {
         let leader = self.cluster.leader();
         let mut client = self.cluster.proxies[1 - leader].connect().await;
-        let setup = ["USE bank", CREATE_NOTES, "INSERT INTO notes VALUES (0)"];
+        let setup = [
+            "USE bank",
+            CREATE_NOTES,
+            "INSERT INTO notes (id) VALUES (0)",
+        ];
         run(&mut client, &setup).await;
         self.cluster.proxies[leader].signal("-STOP");
         client
     }
 
     /// Drops the table `notes`, and returns its number of rows, on which all servers must agree.
-    async fn count_notes(&mut self) -> u32 {
+    pub(super) async fn count_notes(&mut self) -> u32 {
         self.cluster.repair().await;
         let mut counts = BTreeSet::new();
         eventually("all servers have the same notes", async || {
@@ -175,7 +180,7 @@ impl Scenario<'_> {
     async fn close_binlog_briefly(&mut self) -> Duration {
         let mut client = self.client_without_leader().await;
         self.fail_rotation().await;
-        let _ = client.query_drop("INSERT INTO notes VALUES (1)").await;
+        let _ = client.query_drop("INSERT INTO notes (id) VALUES (1)").await;
         self.member(0).kill();
         self.member(0).revive();
         self.signal_proxies("-CONT");
@@ -194,7 +199,9 @@ impl Scenario<'_> {
         );
         network(&["cut", &self.member(0).address, &replicas]);
         let write =
-            tokio::spawn(async move { client.query_drop("INSERT INTO notes VALUES (1)").await });
+            tokio::spawn(
+                async move { client.query_drop("INSERT INTO notes (id) VALUES (1)").await },
+            );
         // An OK within 100 ms may be trusted, as docs/decisions/high-availability.md explains.
         tokio::time::sleep(Duration::from_millis(600)).await;
         let role = self.by_flavor("master", "source");
@@ -215,7 +222,7 @@ impl Scenario<'_> {
 
     async fn orphan_branch(&mut self) -> Duration {
         let mut client = self.client().await;
-        let insert = "INSERT INTO bank.notes VALUES (1)";
+        let insert = "INSERT INTO bank.notes (id) VALUES (1)";
         run(&mut client, &[CREATE_NOTES]).await;
         let prepare = [
             "XA START 'orphan'",
