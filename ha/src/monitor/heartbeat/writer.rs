@@ -167,9 +167,14 @@ impl Reservation {
     }
 
     async fn commit(&mut self, handle: &ShardHandle) -> Result<Heartbeat, ShardError> {
-        let mut conn = self.take_conn(&handle.login).await?;
-        let heartbeat = conn.commit_heartbeat().await?;
-        self.conn = Some(conn);
+        let was_connected = self.conn.is_some();
+        let heartbeat = match self.commit_once(&handle.login).await {
+            // The connection may have been closed long ago. Only a new login shows if the server refuses.
+            Err(error @ ShardError::Unusable(_)) if was_connected && !is_refusal(&error) => {
+                self.commit_once(&handle.login).await?
+            }
+            committed => committed?,
+        };
         if self
             .events_recorded_at
             .is_none_or(|at| at.elapsed() >= EVENTS_INTERVAL)
@@ -180,6 +185,13 @@ impl Reservation {
                 tracing::warn!(shard = %handle.login.shard, %error, "cannot record the enabled events");
             }
         }
+        Ok(heartbeat)
+    }
+
+    async fn commit_once(&mut self, login: &Login) -> Result<Heartbeat, ShardError> {
+        let mut conn = self.take_conn(login).await?;
+        let heartbeat = conn.commit_heartbeat().await?;
+        self.conn = Some(conn);
         Ok(heartbeat)
     }
 

@@ -141,6 +141,10 @@ impl Scenario<'_> {
     }
 
     async fn take_offline(&mut self) -> Duration {
+        // In a new term, the heartbeats' connection is too young to be replaced before the failover.
+        self.switch_over().await;
+        self.cluster.repair().await;
+        self.members = self.cluster.members("s1").await;
         let lock = |state: &str| {
             format!(
                 "UPDATE mysql.global_priv SET priv = JSON_SET(priv, '$.account_locked', {state}) \
