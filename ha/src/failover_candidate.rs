@@ -82,6 +82,10 @@ pub(crate) fn select_candidate<'a>(
     wanted: Option<InstanceId>,
 ) -> Result<&'a Instance, String> {
     let mut all = members(set);
+    if set.primary().is_none() && risk_of_loss(set).is_none() {
+        // The acknowledgers have every acknowledged commit. No one can apply what only such a replica has.
+        all.retain(|(replica, _)| replica.acknowledges || !set.has_failed_applier(replica));
+    }
     let primary = set.shard.primary();
     all.extend(set.primary().map(|status| (primary, status)));
     let has_all = |status: &ServerStatus| {

@@ -209,6 +209,8 @@ pub struct Observations {
     is_outdated: bool,
     /// Since when each instance has been unreachable or, for a replica, not replicating.
     unhealthy_since: BTreeMap<InstanceId, Duration>,
+    /// The position at which a replica's applier has failed, until it gets further.
+    applier_failed_at: BTreeMap<InstanceId, GtidSet>,
     /// The term, if its primary was last seen with commits that waited while no replica was connected.
     stranded_term: Option<u16>,
     detectors: BTreeMap<InstanceId, StallDetector>,
@@ -264,15 +266,30 @@ impl Observations {
             }
         }
         self.detect_failed_commits(shard, policy);
+        self.follow_applier_failures(shard);
         let is_unhealthy = |i: &&Instance| match self.latest.get(&i.id) {
             Some(Ok(status)) => {
-                i.id != shard.primary().id && !status.replicates_from(shard.primary())
+                let replicates = status.replicates_from(shard.primary())
+                    && !self.applier_failed_at.contains_key(&i.id);
+                i.id != shard.primary().id && !replicates
             }
             _ => true,
         };
         let unhealthy = shard.instances().iter().filter(is_unhealthy);
         let since = |i: &Instance| (i.id, *self.unhealthy_since.get(&i.id).unwrap_or(&now));
         self.unhealthy_since = unhealthy.map(since).collect();
+    }
+
+    /// A restarted applier runs until it meets the same error, so only progress shows that it has recovered.
+    fn follow_applier_failures(&mut self, shard: &Shard) {
+        let failure = |replica: &Instance| {
+            let status = self.latest.get(&replica.id)?.as_ref().ok()?;
+            let source = status.source_if(shard.primary())?;
+            let has_failed = (!source.is_applying && source.applier_errno != 0)
+                || self.applier_failed_at.get(&replica.id) == Some(&status.executed);
+            has_failed.then(|| (replica.id, status.executed.clone()))
+        };
+        self.applier_failed_at = shard.replicas().iter().filter_map(failure).collect();
     }
 
     /// Turns the latest probes of servers that cannot write into failures.
@@ -506,6 +523,11 @@ impl<'a> ReplicaSet<'a> {
         };
         let since = self.seen.unhealthy_since.get(&instance.id);
         since.is_some_and(|since| self.now().saturating_sub(*since) >= limit)
+    }
+
+    /// Returns true if a replica's applier has failed, and has applied nothing since.
+    pub(crate) fn has_failed_applier(&self, replica: &Instance) -> bool {
+        self.seen.applier_failed_at.contains_key(&replica.id)
     }
 
     /// Returns true if the replica is configured to replicate from the primary as the cluster sets it up.

@@ -50,7 +50,7 @@ pub(super) fn wanted(set: &ReplicaSet<'_>) -> Members {
     let primary = set.shard.primary();
     let can_join = |r: &Instance| {
         let replicates = set.status(r).is_some_and(|s| s.replicates_from(primary));
-        r.is_active() && replicates && set.is_attached(r)
+        r.is_active() && replicates && set.is_attached(r) && !set.has_failed(r)
     };
     let is_usable = |r: &&Instance| {
         if r.acknowledges {

@@ -6,6 +6,7 @@ use crate::leader::Leader;
 use crate::servers::{Misbehavior, PROXY};
 use catalog::replication::{InstanceCommand, LeaderCommand, LeaderStep, PrimaryChangeKind};
 use catalog::{Command, InstanceId, InstanceState};
+use std::time::Duration;
 
 /// More rounds than any of the operations, or a failover, takes.
 const ROUNDS: u32 = 200;
@@ -78,6 +79,17 @@ fn a_joining_replica_does_not_block_a_failover() {
             "round {moment}: {:?}",
             world.shard()
         );
+    }
+}
+
+#[test]
+fn an_applier_that_fails_soon_after_each_start_does_not_block_a_failover() {
+    for moment in 0..MOMENTS {
+        let mut world = World::protected(moment.into());
+        let delay = Duration::from_millis(50) * moment;
+        world.servers.all[1].applier_fails_after = Some(delay);
+        world.run_rounds(ROUNDS);
+        assert!(world.survives_loss_of_primary(), "after {delay:?}");
     }
 }
 

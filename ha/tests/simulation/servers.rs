@@ -102,6 +102,9 @@ pub(crate) struct Server {
     pub lacks_durability: bool,
     /// The number of resets that its replication files need before it can replicate.
     pub damage: u32,
+    /// Set if its applier cannot apply the next transaction: how long after each start it fails.
+    pub applier_fails_after: Option<Duration>,
+    applier_fails_at: Option<Duration>,
     /// The binlog, then the relay log.
     log: Vec<Gtid>,
     applied: usize,
@@ -375,7 +378,11 @@ impl Servers {
             if server.life != Life::Up || server.is_disk_stalled {
                 continue;
             }
-            if server.is_applying && rng.u32(..4) == 0 {
+            if let Some(delay) = server.applier_fails_after.filter(|_| server.is_applying) {
+                server.applier_fails_at.get_or_insert(self.now + delay);
+                let failure = server.applier_fails_at.take_if(|at| *at <= self.now);
+                server.is_applying = failure.is_none();
+            } else if server.is_applying && rng.u32(..4) == 0 {
                 server.apply();
             }
             server.has_session &= server.admits_proxies();
@@ -473,6 +480,10 @@ impl Servers {
             },
             error: replica.refusal.unwrap_or_default().to_string(),
             is_applying: replica.is_applying,
+            applier_errno: match replica.applier_fails_after {
+                Some(_) if !replica.is_applying => 1146,
+                _ => 0,
+            },
             busy_receiver: (replica.is_disk_stalled && replica.is_receiving)
                 .then(BusyReceiver::default),
             ..SourceStatus::default()
