@@ -124,7 +124,7 @@ impl World {
             self.servers.connect_proxy(primary, term);
         }
         let has_acknowledgers = self.shard().acknowledgers().next().is_some();
-        self.servers.has_acknowledgers = has_acknowledgers;
+        self.servers.unprotected_primary = (!has_acknowledgers).then_some(primary);
         self.servers.tick(&mut self.rng);
     }
 

@@ -231,8 +231,9 @@ pub(crate) struct Servers {
     pub acknowledged_unlogged: BTreeSet<Duration>,
     /// True while no client writes.
     pub is_idle: bool,
-    /// True while the catalog lists acknowledging replicas.
-    pub has_acknowledgers: bool,
+    /// The primary, while the catalog lists no acknowledging replica. The proxies then hold none of its OKs,
+    /// but go on refusing those of an earlier term.
+    pub unprotected_primary: Option<usize>,
     cuts: BTreeSet<(usize, usize)>,
     bug: Option<Bug>,
 }
@@ -245,7 +246,7 @@ impl Servers {
             acknowledged: Vec::new(),
             acknowledged_unlogged: BTreeSet::new(),
             is_idle: false,
-            has_acknowledgers: false,
+            unprotected_primary: None,
             cuts: BTreeSet::new(),
             bug,
         }
@@ -374,7 +375,7 @@ impl Servers {
                 }
             }
             let server = &mut self.all[n];
-            server.has_lapsed &= self.has_acknowledgers && !server.requires_ack;
+            server.has_lapsed &= self.unprotected_primary != Some(n) && !server.requires_ack;
             if server.life != Life::Up || server.is_disk_stalled {
                 continue;
             }
