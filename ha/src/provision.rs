@@ -42,7 +42,7 @@ impl JobHandler for ProvisionHandler {
         Box::pin(async move {
             let last_clone = clone::LastClone::default();
             let attempt = async || {
-                let progress = ProgressCell::new("waiting for failovers and earlier copies to end");
+                let progress = ProgressCell::new("starting");
                 tokio::select! {
                     result = self.provision(lease, &progress, &last_clone) => result,
                     stalled = self.report_until_stalled(lease, &progress) => Err(stalled),
@@ -61,10 +61,14 @@ impl ProvisionHandler {
         last_clone: &clone::LastClone,
     ) -> Result<(), JobError> {
         let mut updates = self.meta.watch();
-        let catalog = updates
-            .wait_for(|catalog| may_start(catalog, lease))
-            .await
-            .map(|catalog| catalog.clone());
+        let may_start = |catalog: &Arc<Catalog>| {
+            let obstacle = obstacle(catalog, lease);
+            if let Some(stage) = obstacle.filter(|stage| *stage != progress.get().0.stage) {
+                progress.set_stage(stage);
+            }
+            obstacle.is_none()
+        };
+        let catalog = updates.wait_for(may_start).await.map(|now| now.clone());
         let catalog = catalog.map_err(|e| JobError::Transient(e.to_string()))?;
         let Some(ProvisioningJob { shard, target, .. }) = catalog.provisioning_job(lease.id) else {
             return Ok(());
@@ -88,16 +92,16 @@ impl ProvisionHandler {
             }
             Ok::<_, JobError>(server)
         };
-        let has_new_term = |now: &Arc<Catalog>| {
+        let has_lost_donor = |now: &Arc<Catalog>| {
             now.shards
                 .get(&shard.id)
-                .is_none_or(|s| s.term != shard.term)
+                .is_none_or(|s| s.term != shard.term || s.replication.has_binlog_gap)
         };
         // The lock is held until the job has ended.
         let _server = tokio::select! {
             server = copy => server?,
-            _ = updates.wait_for(has_new_term) => {
-                let why = format!("the primary of shard {} changed during the copy", shard.name);
+            _ = updates.wait_for(has_lost_donor) => {
+                let why = format!("the primary of shard {} changed or failed during the copy", shard.name);
                 return Err(JobError::Transient(why));
             }
         };
@@ -134,16 +138,19 @@ impl ProvisionHandler {
     }
 }
 
-/// True if the job has nothing to wait for, which includes a job that has ended.
-fn may_start(catalog: &Catalog, lease: JobLease) -> bool {
-    let Some(ProvisioningJob { shard, target, .. }) = catalog.provisioning_job(lease.id) else {
-        return true;
-    };
+/// Returns what the job must wait for, as its stage. A job that has ended waits for nothing.
+fn obstacle(catalog: &Catalog, lease: JobLease) -> Option<&'static str> {
+    let ProvisioningJob { shard, target, .. } = catalog.provisioning_job(lease.id)?;
+    // The copy would have the unlogged commits, which a failover discards everywhere else.
+    if shard.replication.has_binlog_gap {
+        return Some("waiting for a primary that writes its binlog");
+    }
     // A MySQL server is the donor of one clone at a time.
     let has_earlier_job = catalog.provisioning_jobs().any(|other| {
         other.shard.id == shard.id
             && other.lease.id < lease.id
             && other.lease.state != JobState::Paused
     });
-    !has_earlier_job && !target.acknowledges && shard.replication.change.is_none()
+    let must_wait = has_earlier_job || target.acknowledges || shard.replication.change.is_some();
+    must_wait.then_some("waiting for failovers and earlier copies to end")
 }

@@ -161,6 +161,10 @@ impl ServerSnapshot {
             let position = reader.executed().await?;
             // Its success proves that the locks were held until now.
             locks.release().await?;
+            if reader.has_closed_binlog().await? {
+                let why = "the server has closed its binlog, so its data has no GTID position; restart it";
+                return Err(SnapshotError::Interrupted(why.to_string()));
+            }
             return Ok(Self {
                 position,
                 reader,

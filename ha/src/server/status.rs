@@ -179,7 +179,8 @@ impl InstanceConn {
         Ok(*self.has_binlog_filter.get_or_insert(false))
     }
 
-    async fn has_closed_binlog(&mut self) -> Result<bool, InstanceError> {
+    /// Returns true if the server commits without logging. That lasts until it restarts.
+    pub(crate) async fn has_closed_binlog(&mut self) -> Result<bool, InstanceError> {
         if !self.mariadb {
             return Ok(false);
         }

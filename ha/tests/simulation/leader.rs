@@ -2,6 +2,7 @@
 
 use crate::World;
 use crate::heartbeats::Heartbeats;
+use crate::servers::Misbehavior;
 use catalog::Command;
 use catalog::replication::LeaderCommand;
 use ha::machine::{FailoverMachine, InstanceTask, NextStep, ServerAction};
@@ -91,7 +92,9 @@ impl World {
         // A job takes longer than a round of probes.
         if self.leader.last_round != Some((shard.term, shard.replication.version))
             || shard.replication.change.is_some()
+            || shard.replication.has_binlog_gap
             || !self.servers.all[primary].is_primary_of(shard.term)
+            || self.servers.all[primary].does(Misbehavior::StopsLogging)
         {
             return;
         }

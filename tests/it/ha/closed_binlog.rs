@@ -1,9 +1,11 @@
-//! A MariaDB primary that has closed its binlog goes on committing. No client is told of success.
+//! A MariaDB primary that has closed its binlog goes on committing. No client is told of success, and no
+//! replica gets a copy of those commits.
 
 use super::hosts::limit_files;
 use super::stalled_commits::protected_shard;
 use crate::harness::cluster::connect;
-use crate::operation::shardctl::ctl_ok;
+use crate::harness::wait::eventually;
+use crate::operation::shardctl::{ctl_ok, json};
 use crate::schema_change::stored_objects::run;
 use mysql_async::prelude::Queryable;
 
@@ -32,7 +34,7 @@ const WRITES: [&str; 9] = [
 ];
 
 #[tokio::test]
-async fn no_kind_of_write_is_acknowledged() {
+async fn no_kind_of_write_is_acknowledged_or_copied() {
     let (cluster, mut client) = protected_shard("closed-binlog").await;
     run(&mut client, &OBJECTS).await;
     ctl_ok(
@@ -57,5 +59,13 @@ async fn no_kind_of_write_is_acknowledged() {
         assert!(error.contains("closed its binlog"), "{write}: {error}");
     }
     run(&mut client, &["SELECT * FROM t"]).await;
+
+    let rebuild = ["instance", "rebuild", "s1-2", "--force", "--yes"];
+    ctl_ok(&cluster, &[&rebuild[..], &["--no-wait"]].concat());
+    eventually("the rebuild waits for another primary", async || {
+        let job = &json(&cluster, &["job", "list"])[0];
+        job["progress"] == "waiting for a primary that writes its binlog"
+    })
+    .await;
     cluster.stop();
 }
