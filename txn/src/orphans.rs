@@ -1,9 +1,10 @@
 //! Detects orphaned transactions, whose proxy is known to be dead, so that recovery need not wait for its
 //! usual delay.
 //!
-//! A branch does not record which proxy owns it. So when a registered proxy's port is closed, the other
-//! proxies are asked which of the in-doubt transactions they are committing. A wrong guess rolls back a
-//! COMMIT in flight but cannot break atomicity, because the coordinator decides.
+//! A branch does not record which proxy owns it. So when a registered proxy's port is closed, or this proxy
+//! has restarted since a transaction began, the proxies are asked which of the in-doubt transactions they are
+//! committing. A wrong guess rolls back a COMMIT in flight but cannot break atomicity, because the
+//! coordinator decides.
 
 use crate::Gid;
 use peers::call::CommitsRequest;
@@ -53,8 +54,13 @@ impl Drop for LocalCommit {
     }
 }
 
-/// Returns the transactions in `waiting` that no live proxy will finish.
-pub(crate) async fn find_orphans(peers: &Peers, mut waiting: Vec<Gid>) -> Vec<Gid> {
+/// Returns the transactions in `waiting` that no live proxy will finish. `started` is the Unix time at which
+/// this proxy started.
+pub(crate) async fn find_orphans(
+    peers: &Peers,
+    mut waiting: Vec<Gid>,
+    started: Duration,
+) -> Vec<Gid> {
     waiting.truncate(BATCH_MAX);
     if waiting.is_empty() {
         return waiting;
@@ -66,28 +72,28 @@ pub(crate) async fn find_orphans(peers: &Peers, mut waiting: Vec<Gid>) -> Vec<Gi
         return Vec::new();
     };
     let replies = asked.per_proxy.into_iter().map(|h| h.result);
-    let Some(claimed) = claimed_by_live_proxies(replies) else {
-        return Vec::new();
-    };
-    waiting.retain(|gid| !claimed.contains(&gid.to_string()));
-    waiting
+    select_orphans(waiting, replies, started)
 }
 
-/// Returns the gids that live proxies claim. Returns `None` unless a proxy is dead and all live ones have
-/// replied.
-fn claimed_by_live_proxies(
+/// Returns the transactions that no live proxy claims, and that may belong to a dead proxy or to an earlier
+/// run of this one. Returns none unless all live proxies have replied.
+fn select_orphans(
+    mut waiting: Vec<Gid>,
     replies: impl IntoIterator<Item = Result<Vec<String>, PeerError>>,
-) -> Option<BTreeSet<String>> {
+    started: Duration,
+) -> Vec<Gid> {
     let mut claimed = BTreeSet::new();
     let mut has_dead = false;
     for reply in replies {
         match reply {
             Ok(gids) => claimed.extend(gids),
             Err(silent) if silent.is_dead() => has_dead = true,
-            Err(_) => return None,
+            Err(_) => return Vec::new(),
         }
     }
-    has_dead.then_some(claimed)
+    waiting.retain(|gid| has_dead || gid.since_epoch() < started);
+    waiting.retain(|gid| !claimed.contains(&gid.to_string()));
+    waiting
 }
 
 #[cfg(test)]
@@ -103,10 +109,17 @@ mod tests {
         let gids = vec![gid(1).to_string(), gid(2).to_string()];
         let living = || Ok(own.reply(CommitsRequest { gids: gids.clone() }));
         let dead = || Err(PeerError::Closed("there".into()));
-        let claimed = claimed_by_live_proxies([living(), dead()]);
-        assert_eq!(claimed, Some(BTreeSet::from([gid(1).to_string()])));
-        assert_eq!(claimed_by_live_proxies([living()]), None);
-        let frozen = Err(PeerError::TimedOut(1));
-        assert_eq!(claimed_by_live_proxies([living(), dead(), frozen]), None);
+        let frozen = || Err(PeerError::TimedOut(1));
+        let orphans = |replies: Vec<_>, started_s| {
+            select_orphans(
+                vec![gid(1), gid(2)],
+                replies,
+                Duration::from_secs(started_s),
+            )
+        };
+        assert_eq!(orphans(vec![living(), dead()], 0), [gid(2)]);
+        assert_eq!(orphans(vec![living()], 0), []);
+        assert_eq!(orphans(vec![living()], 3), [gid(2)]);
+        assert_eq!(orphans(vec![living(), dead(), frozen()], 3), []);
     }
 }

@@ -135,6 +135,7 @@ impl RecoveryService {
 
     async fn recover(&self) {
         let began = Instant::now();
+        let started = Duration::from_millis(meta_client::clock::now_ms());
         let mut recovery = BranchTracker::default();
         let mut conns = Conns::default();
         let mut last_purge = Instant::now();
@@ -180,7 +181,8 @@ impl RecoveryService {
             let all_listed = unlisted.is_empty();
             // Under load every scan finds branches, and nearly all are gone by the second scan.
             rescan = !rescan && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
-            self.expedite_orphans(&recovery, began.elapsed()).await;
+            self.expedite_orphans(&recovery, began.elapsed(), started)
+                .await;
             // Another proxy may have finished the other branches and purged their decision. Asking for it
             // would then record a committed transaction as aborted.
             let listed = recovery.without(|xid| unlisted.contains(&xid.shard));
@@ -212,11 +214,11 @@ impl RecoveryService {
         }
     }
 
-    async fn expedite_orphans(&self, recovery: &BranchTracker, now: Duration) {
+    async fn expedite_orphans(&self, recovery: &BranchTracker, now: Duration, started: Duration) {
         let due = recovery.due(now, self.config.recovery_delay());
         let suspects = recovery.due(now, SUSPECT_AFTER).into_keys();
         let suspects = suspects.filter(|gid| !due.contains_key(gid)).collect();
-        for gid in orphans::find_orphans(&self.peers, suspects).await {
+        for gid in orphans::find_orphans(&self.peers, suspects, started).await {
             self.state.expedite(gid);
         }
     }

@@ -413,9 +413,10 @@ impl CatalogWatcher {
         loop {
             let catalog = updates.borrow_and_update().clone();
             self.end_past_terms(&catalog);
-            for s in catalog.shards.values().chain(catalog.joining.values()) {
-                self.attach_shard(s).await;
-            }
+            // After a power failure or the loss of a zone, many shards have a new term at once.
+            stream::iter(catalog.shards.values().chain(catalog.joining.values()))
+                .for_each_concurrent(CONCURRENT_SHARDS_MAX, |shard| self.attach_shard(shard))
+                .await;
             self.release_removed(&catalog);
             external_servers::sync_handles(&self.cluster, &catalog, &self.accounts, self.timing);
             loop {
