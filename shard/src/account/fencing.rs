@@ -19,6 +19,8 @@ const KILL_ROUNDS: u32 = 50;
 const KILL_PAUSE: Duration = Duration::from_millis(20);
 /// Timeout in seconds for an incarnation's lock, for both its own process and the fencing side.
 const LOCK_S: u32 = 5;
+/// Seconds that the fencing side waits before it kills the holder of that lock.
+const HOLDER_GRACE_S: u32 = 1;
 
 fn lock_of(incarnation: u64) -> String {
     format!("accounts_{incarnation}")
@@ -33,17 +35,27 @@ impl ManagementConn {
             .await
     }
 
+    /// Like [`Self::lock`], but kills a holder that does not finish soon. It is mostly another proxy that
+    /// drops the same accounts, and killing an account change stalls all statements on MySQL for seconds.
+    async fn seize_lock(&mut self, incarnation: u64) -> Result<bool, ShardError> {
+        let lock = lock_of(incarnation);
+        if self
+            .conn
+            .get_internal_lock(&lock, HOLDER_GRACE_S.into())
+            .await?
+        {
+            return Ok(true);
+        }
+        for thread in self.conn.internal_lock_holders(&[lock]).await? {
+            self.conn.kill_connection(thread).await?;
+        }
+        self.lock(incarnation).await
+    }
+
     /// Drops an incarnation's accounts. If this returns true, their connections are gone, and it can neither
     /// log in nor create another account. Returns false if a killed connection has not ended yet.
     pub async fn end(&mut self, incarnation: u64) -> Result<bool, ShardError> {
-        for thread in self
-            .conn
-            .internal_lock_holders(&[lock_of(incarnation)])
-            .await?
-        {
-            self.conn.kill_connection(thread).await?;
-        }
-        if !self.lock(incarnation).await? {
+        if !self.seize_lock(incarnation).await? {
             return Ok(false);
         }
         let all = self.list().await?.into_iter();
