@@ -11,7 +11,8 @@ pub use peers::call::CommitOutage;
 use catalog::{Catalog, Instance, InstanceId, Shard};
 use disk_stall::StallDetector;
 use errors::number::{
-    ER_ACCESS_DENIED_ERROR, ER_BINLOG_FATAL_ERROR, ER_MASTER_FATAL_ERROR_READING_BINLOG,
+    CR_AUTH_PLUGIN_ERR, ER_ACCESS_DENIED_ERROR, ER_BINLOG_FATAL_ERROR,
+    ER_MASTER_FATAL_ERROR_READING_BINLOG, ER_MUST_CHANGE_PASSWORD_LOGIN, ER_PLUGIN_IS_NOT_LOADED,
     ER_REPLICA_FATAL_ERROR, ER_REPLICA_RELAY_LOG_READ_FAILURE, ER_REPLICA_RELAY_LOG_WRITE_FAILURE,
     ER_SERVER_SOURCE_FATAL_ERROR_READING_BINLOG, ER_SLAVE_RELAY_LOG_READ_FAILURE,
     ER_SLAVE_RELAY_LOG_WRITE_FAILURE, ER_XAER_RMFAIL,
@@ -21,6 +22,14 @@ use shard::{GtidSet, TermMarker};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// The login errors that a new account cures. To hide that an account is missing, MySQL picks an
+/// authentication plugin for its name at random, and then fails in that plugin's way.
+const LOGIN_FAILURE: [u16; 4] = [
+    ER_ACCESS_DENIED_ERROR,
+    ER_PLUGIN_IS_NOT_LOADED,
+    CR_AUTH_PLUGIN_ERR,
+    ER_MUST_CHANGE_PASSWORD_LOGIN,
+];
 /// ER_SLAVE_RELAY_LOG_WRITE_FAILURE, on MariaDB and on MySQL.
 const RELAY_LOG_WRITE_FAILURE: [u16; 2] = [
     ER_SLAVE_RELAY_LOG_WRITE_FAILURE,
@@ -536,7 +545,7 @@ impl<'a> ReplicaSet<'a> {
         let source = status.and_then(|s| s.source_if(self.shard.primary()));
         source.is_some_and(|s| {
             s.user == replication_user(replica.id)
-                && s.receiver_errno != ER_ACCESS_DENIED_ERROR
+                && !LOGIN_FAILURE.contains(&s.receiver_errno)
                 && !s.is_delayed
         })
     }

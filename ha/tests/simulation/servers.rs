@@ -476,7 +476,8 @@ impl Servers {
             },
             receiver_errno: match replica.refusal {
                 Some(_) => 1236,
-                None if is_denied => 1045,
+                // MySQL's error for a missing account depends on its name.
+                None if is_denied => [1045, 1524, 2061][n % 3],
                 None => 0,
             },
             error: replica.refusal.unwrap_or_default().to_string(),
