@@ -80,7 +80,7 @@ tpcc           50 kills under TPC-C in each mode, network partitions, time to re
 reshard        resharding under unpaced load and 20 rounds of faults
 failover       100 failovers on MariaDB, lost zones, and the other tests of replicas
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
-self-healing   45 kinds of fault on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
+self-healing   46 kinds of fault on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
 migration      the migration guide on MySQL 8.4: replay, move, go back and move again (needs micromamba)
 stream         a plain replica and Debezium follow the change stream through faults; then its cases

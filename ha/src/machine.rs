@@ -71,16 +71,15 @@ fn assert_invariants(shard: &catalog::Shard, step: &NextStep) {
     }
 }
 
-/// Returns true if commits would wait for ever for a replica that they keep from logging in.
+/// Returns true if commits keep replicas from logging in, and the policy does not call for more waiting.
 fn is_deadlocked(set: &ReplicaSet<'_>) -> bool {
-    let mut replicas = set.reachable_replicas();
-    set.policy.waits_for_replica
-        && set
-            .primary()
-            .is_some_and(|primary| primary.stranded == StrandedCommits::BlockingLogins)
-        && replicas.any(|(replica, status)| {
-            replica.is_active() && status.receiver() != ReceiverState::Running
-        })
+    let blocks_logins = set
+        .primary()
+        .is_some_and(|primary| primary.stranded == StrandedCommits::BlockingLogins);
+    let has_blocked_replica = set.reachable_replicas().any(|(replica, status)| {
+        replica.is_active() && status.receiver() != ReceiverState::Running
+    });
+    blocks_logins && (has_blocked_replica || !set.policy.waits_for_replica)
 }
 
 /// Returns the tasks that get appliers past a partial XA transaction. Without a primary to fetch from, the

@@ -135,6 +135,8 @@ pub enum StrandedCommits {
     None,
     /// A shutdown would report them as done.
     OfClients,
+    /// Like `OfClients`, but one is a recent account change on MySQL. A replica may have got in before it.
+    OfAccounts,
     /// One is an account change on MySQL, which keeps every replica from logging in.
     BlockingLogins,
 }
@@ -267,7 +269,10 @@ impl Observations {
             .take_if(|history| !history.is_of(shard));
         if let Some(Ok(primary)) = self.latest.get(&shard.primary().id) {
             // Behind a blocked account change, all commits are so old that the proxies hold their OK.
-            let is_stranded = primary.stranded == StrandedCommits::OfClients;
+            let is_stranded = matches!(
+                primary.stranded,
+                StrandedCommits::OfClients | StrandedCommits::OfAccounts
+            );
             self.stranded_term = is_stranded.then_some(shard.term);
             if primary.marker == TermMarker::Primary(shard.term) {
                 let history = self.primary_history.get_or_insert_default();

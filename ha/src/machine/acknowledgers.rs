@@ -35,9 +35,12 @@ fn is_protected(set: &ReplicaSet<'_>) -> bool {
 /// Returns true if commits would resume without semi-sync. A primary that shuts out clients and replicas
 /// alike needs a failover instead, and so its acknowledgers.
 fn lacks_only_acknowledgements(set: &ReplicaSet<'_>) -> bool {
-    let has_waiters = set.primary().is_some_and(|primary| {
-        primary.ack_clients > 0 || primary.stranded != StrandedCommits::None
-    });
+    let has_waiters = match set.primary().map(|p| (p.stranded, p.ack_clients)) {
+        // Without SUPER, turning semi-sync off waits for an account change too.
+        Some((StrandedCommits::OfAccounts | StrandedCommits::BlockingLogins, _)) => return false,
+        Some((StrandedCommits::OfClients, _) | (_, 1..)) => true,
+        _ => false,
+    };
     let is_delayed = set
         .commit_interruption()
         .is_some_and(|found| !found.has_failed && found.duration >= DELAY_MIN);

@@ -136,10 +136,6 @@ impl FailoverMachine {
             }
             return Vec::from_iter(is_clean.then_some(ServerAction::Attach { acknowledge }));
         }
-        if is_stopped {
-            // The restart may discard the relay log.
-            return vec![ServerAction::Mark(TermMarker::None), start];
-        }
         let is_right = match status.receiver() {
             ReceiverState::Running if acknowledge => status.is_acknowledging,
             ReceiverState::Running | ReceiverState::Connecting => {
@@ -148,6 +144,17 @@ impl FailoverMachine {
             ReceiverState::Stopped => false,
         };
         let is_tuned = status.net_timeout_s == set.policy.net_timeout_s();
-        Vec::from_iter((!is_right || !is_tuned).then_some(start))
+        let keeps_receiver = is_right && is_tuned;
+        if !is_stopped {
+            return Vec::from_iter((!keeps_receiver).then_some(start));
+        }
+        // Commits are stranded while a receiver reconnects, and an account change then keeps it out for good.
+        let start = if keeps_receiver && status.receiver() == ReceiverState::Running {
+            ServerAction::StartApplier
+        } else {
+            start
+        };
+        // The restart may discard the relay log.
+        vec![ServerAction::Mark(TermMarker::None), start]
     }
 }

@@ -190,15 +190,16 @@ impl InstanceConn {
             thread.state.starts_with("waiting for semi-sync") || thread.may_be_committing()
         });
         threads.retain(|thread| thread.statement != Heartbeat::COMMIT);
-        let blocks_logins = |thread: &Thread| {
-            thread.age_s >= SLOW_S && shard::account::changes_accounts(&thread.statement)
-        };
-        Ok(if !self.mariadb && threads.iter().any(blocks_logins) {
-            StrandedCommits::BlockingLogins
-        } else if threads.iter().all(|thread| thread.is_killed) {
-            StrandedCommits::None
-        } else {
-            StrandedCommits::OfClients
+        let account_change_age_s = threads
+            .iter()
+            .filter(|thread| !self.mariadb && shard::account::changes_accounts(&thread.statement))
+            .map(|thread| thread.age_s)
+            .max();
+        Ok(match account_change_age_s {
+            Some(SLOW_S..) => StrandedCommits::BlockingLogins,
+            Some(_) => StrandedCommits::OfAccounts,
+            None if threads.iter().all(|thread| thread.is_killed) => StrandedCommits::None,
+            None => StrandedCommits::OfClients,
         })
     }
 

@@ -94,6 +94,20 @@ fn an_applier_that_fails_soon_after_each_start_does_not_block_a_failover() {
 }
 
 #[test]
+fn the_last_acknowledger_stays_connected_while_its_applier_is_restarted() {
+    let mut world = World::protected(0);
+    world.servers.crash(2);
+    world.run_rounds(ROUNDS);
+    let starts = world.servers.all[1].receiver_starts;
+    world.servers.all[1].applier_fails_after = Some(Duration::ZERO);
+    for _ in 0..ROUNDS {
+        world.run_rounds(1);
+        let is_needed = world.shard().acknowledgers().next().is_some();
+        assert!(!is_needed || world.servers.all[1].receiver_starts == starts);
+    }
+}
+
+#[test]
 fn a_primary_that_ends_with_stranded_commits_is_not_replaced() {
     let mut world = World::protected(0);
     world.set("without_replica", "wait");

@@ -105,6 +105,8 @@ pub(crate) struct Server {
     /// Set if its applier cannot apply the next transaction: how long after each start it fails.
     pub applier_fails_after: Option<Duration>,
     applier_fails_at: Option<Duration>,
+    /// How often its receiver was started.
+    pub receiver_starts: u32,
     /// The binlog, then the relay log.
     log: Vec<Gtid>,
     applied: usize,
@@ -193,6 +195,7 @@ impl Server {
         if !self.is_applying {
             self.discard_relay_log();
         }
+        self.receiver_starts += 1;
         self.acknowledges = acknowledge;
         self.is_reported_stopped = false;
         self.is_receiving = true;

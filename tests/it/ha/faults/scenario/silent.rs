@@ -33,14 +33,16 @@ pub enum SilentFault {
     DiscardingReplica,
     /// Only the replicas reach it.
     Firewall,
-    /// With `without_replica = wait`, an account changes while the replicas are away.
+    /// An account changes while the replicas are away.
     StrandedGrant,
+    /// The same with `without_replica = wait`.
+    StrandedGrantUnderWait,
     /// A switchover and a crash, with one event enabled and one disabled.
     Events,
 }
 
 impl SilentFault {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::UnloggedRollback,
         Self::ClosedBinlog,
         Self::BrieflyClosedBinlog,
@@ -51,6 +53,7 @@ impl SilentFault {
         Self::DiscardingReplica,
         Self::Firewall,
         Self::StrandedGrant,
+        Self::StrandedGrantUnderWait,
         Self::Events,
     ];
 }
@@ -84,7 +87,8 @@ impl Scenario<'_> {
                 network(&["cut", &self.member(0).address, &proxies.join(" ")]);
                 self.failover().await
             }
-            SilentFault::StrandedGrant => self.strand_grant().await,
+            SilentFault::StrandedGrant => self.strand_grant("continue").await,
+            SilentFault::StrandedGrantUnderWait => self.strand_grant("wait").await,
             SilentFault::Events => self.move_events().await,
         }
     }
@@ -312,16 +316,20 @@ impl Scenario<'_> {
         self.first_commit().await
     }
 
-    async fn strand_grant(&mut self) -> Duration {
+    async fn strand_grant(&mut self, without_replica: &str) -> Duration {
         let policy = |value| ["settings", "set", "without_replica", value];
-        self.cluster.ctl(&policy("wait")).await;
+        self.cluster.ctl(&policy(without_replica)).await;
         let mut root = self.member(0).connect_as_root().await;
         self.member(1).signal("-STOP");
         self.member(2).signal("-STOP");
         kill_sessions(&mut root, "command LIKE 'Binlog Dump%'").await;
         let create = format!("CREATE USER u{}", meta_client::clock::now_ms());
         let stranded = tokio::spawn(async move { root.query_drop(create).await });
-        self.until_alert("CommitsStalled").await;
+        // By then the replicas count as failed.
+        self.until_alert("ReplicaDown").await;
+        if without_replica == "wait" {
+            self.until_alert("CommitsStalled").await;
+        }
         self.member(1).signal("-CONT");
         self.member(2).signal("-CONT");
         let outage = self.first_commit().await;
