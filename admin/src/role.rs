@@ -72,6 +72,7 @@ fn is_operator_job(id: JobId, catalog: &Catalog) -> bool {
 fn only_moves_rows(operation: &ReshardOperation, catalog: &Catalog) -> bool {
     match operation {
         ReshardOperation::Spread { .. }
+        | ReshardOperation::Split { .. }
         | ReshardOperation::Move { .. }
         | ReshardOperation::Slots { .. }
         | ReshardOperation::Key { .. } => true,

@@ -1,6 +1,5 @@
 //! The context of a running job: its services, and its latest state in the catalog.
 
-use crate::backfill::load_throttle::Throttle;
 use crate::progress::ProgressReporter;
 use crate::server::connections::Servers;
 use crate::state_machine::wants_cutover;
@@ -37,8 +36,7 @@ impl JobContext {
     /// True if the job's latest goal and limits call for a cutover now.
     pub(crate) fn should_cut_over(&self) -> bool {
         self.current().is_some_and(|(_, reshard)| {
-            let limits = &reshard.spec.limits;
-            wants_cutover(&reshard) && !limits.paused && !Throttle::is_outside_window(limits)
+            wants_cutover(&reshard) && bulk::pause_reason(&reshard.spec.limits).is_none()
         })
     }
 

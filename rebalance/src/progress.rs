@@ -5,6 +5,7 @@ use crate::ReshardError;
 use crate::backfill::copy_stream::{SharedState, StreamStates};
 use crate::catch_up::change_queue::ChangeQueue;
 use crate::model::table_names::Layout;
+use bulk::BulkPass;
 use catalog::reshard::TableProgress;
 use catalog::{Change, JobId, ReshardProgress, ShardId};
 use meta_client::MetaService;
@@ -33,7 +34,7 @@ pub(crate) struct ProgressReporter {
     meta: Arc<dyn MetaService>,
     job: JobId,
     now: RefCell<ReshardProgress>,
-    /// When the streams were last sampled, and the rows copied by then.
+    /// When the streams were last sampled, and the rows processed by then.
     sampled: RefCell<(Instant, u64)>,
     totals: RefCell<BTreeMap<usize, u64>>,
     /// The progress that was last published.
@@ -96,12 +97,6 @@ impl ProgressReporter {
                 .await
         } else {
             self.publish_stage("preparing").await
-        }
-    }
-
-    pub(crate) fn record_verified(&self, table: usize, chunks: u64) {
-        if let Some(t) = self.now.borrow_mut().tables.get_mut(table) {
-            t.compared = (chunks * 5_000).min(t.copied.max(t.total));
         }
     }
 
@@ -168,15 +163,25 @@ impl ProgressReporter {
         changes: &BTreeMap<ShardId, Rc<ChangeQueue>>,
     ) {
         let (last, before) = *self.sampled.borrow();
-        let mut copied = BTreeMap::<usize, u64>::new();
-        for stream in streams.values() {
-            for (n, (rows, _)) in &*stream.tables.borrow() {
-                *copied.entry(*n).or_default() += rows;
-            }
-        }
-        let all: u64 = copied.values().sum();
+        let engine = &shared.engine;
+        let all = engine.processed_rows();
+        let copied = Vec::from_iter(
+            shared
+                .tables
+                .iter()
+                .map(|t| engine.rows(BulkPass::Backfill, t.id)),
+        );
+        let is_shown = self
+            .now
+            .borrow()
+            .tables
+            .iter()
+            .map(|t| t.copied)
+            .eq(copied.iter().copied());
         // The final count is never skipped: cutover may follow within the interval.
-        let is_final = all != before && streams.values().all(|stream| stream.is_caught_up());
+        let is_final = shared.checkpoint.serving == Layout::Old
+            && !is_shown
+            && streams.values().all(|stream| stream.is_caught_up());
         if last.elapsed() < PUBLISH_INTERVAL && !is_final {
             return;
         }
@@ -185,14 +190,13 @@ impl ProgressReporter {
             self.count_rows(shared, streams).await;
             let mut now = self.now.borrow_mut();
             let totals = self.totals.borrow();
-            let known = std::mem::take(&mut now.tables);
             let tables = shared.tables.iter().enumerate().map(|(n, t)| {
-                let copied = copied.get(&n).copied().unwrap_or(0);
+                let copied = copied[n];
                 TableProgress {
                     name: t.name.to_string(),
                     copied,
                     total: totals.get(&n).copied().unwrap_or(0).max(copied),
-                    compared: known.get(n).map_or(0, |t| t.compared),
+                    compared: engine.rows(BulkPass::Verification, t.id).min(copied),
                 }
             });
             now.tables = tables.collect();

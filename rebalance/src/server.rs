@@ -6,6 +6,5 @@ pub(crate) mod external_privileges;
 pub(crate) mod fencing;
 pub(crate) mod primaries;
 pub(crate) mod privileges;
-pub(crate) mod replica_lag;
 pub(crate) mod settings;
 pub(crate) mod table_locks;

@@ -1,18 +1,23 @@
-//! Verifies the shadow tables before cutover: by checksums over primary key chunks, and row by row where they
-//! differ. Rows that change constantly are rechecked while statements are buffered. Rows copied later are
-//! verified by their copy stream. After a change of primary, and in jobs with chained cascades, rows that
-//! differ are also copied again.
+//! Verifies the shadow tables before cutover: by checksums over primary key chunks, which are bisected
+//! where they differ. Rows that change constantly are rechecked while statements are buffered. Rows copied
+//! later are verified by their copy stream. After a change of primary, and in jobs with chained cascades,
+//! rows that differ are also copied again.
+
+mod chunks;
 
 use crate::ReshardError;
 use crate::backfill::collisions;
-use crate::backfill::copy_stream::{CHUNK_ROWS, CopyStream, SharedState, StreamStates, chunk_end};
-use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
-use crate::model::primary_key::Literal;
+use crate::backfill::copy_stream::{SharedState, StreamStates};
+use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, recheck};
+use crate::model::table_names::Layout;
 use crate::server::connections::{Role, ShardConns};
-use std::collections::BTreeSet;
+use bulk::{BulkPart, BulkPass, PartId, clear_checkpoints};
+use catalog::ShardId;
+use chunks::{ListedCopy, TableComparison};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
-use supervisor::{Backoff, Retries};
+use supervisor::Backoff;
 
 /// How often mismatches are rechecked before they count as different.
 const RECHECK_ROUNDS: u32 = 10;
@@ -41,71 +46,6 @@ impl Verifier {
         Ok(())
     }
 
-    /// Compares the chunk of a table after `low`, and returns its upper bound and the rows that differ.
-    /// Changes that are not copied yet show up as mismatches too.
-    pub(crate) async fn compare_chunk(
-        &mut self,
-        table_index: usize,
-        low: Option<&[Literal]>,
-    ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
-        let shared = self.shared.clone();
-        let table = &shared.tables[table_index];
-        let mut high = None;
-        let serving = shared.serving(table);
-        for source in &table.sources {
-            high = chunk_end(
-                self.conns.on(*source).await?,
-                table,
-                &serving,
-                low,
-                CHUNK_ROWS,
-            )
-            .await?;
-            if high.is_some() {
-                break;
-            }
-        }
-        let rows = table.key.between(low, high.as_deref());
-        let mismatches = find_mismatches(
-            &mut self.conns,
-            table_index,
-            table,
-            &table.sources,
-            &serving,
-            &rows,
-        )
-        .await?;
-        Ok((high, mismatches))
-    }
-
-    /// Like [`Self::compare_chunk`], for a table whose two copies sort their keys differently. Lists a chunk
-    /// of one side, a source or a target, and compares those rows by key.
-    async fn compare_listed(
-        &mut self,
-        table_index: usize,
-        side: usize,
-        low: Option<&[Literal]>,
-    ) -> Result<(Option<Vec<Literal>>, BTreeSet<Mismatch>), ReshardError> {
-        let shared = self.shared.clone();
-        let table = &shared.tables[table_index];
-        let key = &shared.tables[table_index].key;
-        let (shard, name) = match side.checked_sub(table.sources.len()) {
-            None => (table.sources[side], shared.serving(table)),
-            Some(target) => (table.targets[target], table.shadow_sql()),
-        };
-        let list = key.select_list();
-        let after = key.between(low, None);
-        let order = key.order();
-        let sql =
-            format!("SELECT {list} FROM {name} WHERE {after} ORDER BY {order} LIMIT {CHUNK_ROWS}");
-        let rows = self.conns.on(shard).await?.run(&sql).await?.text_rows()?;
-        let listed = rows
-            .iter()
-            .map(|row| (table_index, key.condition_of(&key.literals(row))));
-        let mismatches = self.recheck(&listed.collect()).await?;
-        Ok((rows.last().map(|row| key.literals(row)), mismatches))
-    }
-
     /// Returns the mismatches that still differ.
     pub(crate) async fn recheck(
         &mut self,
@@ -122,109 +62,134 @@ impl Verifier {
     }
 }
 
-/// A verification of all rows, chunk by chunk.
-pub(crate) struct VerifyPass {
-    verifier: Verifier,
-    table: usize,
-    /// The side that is being listed; see [`Verifier::compare_listed`].
-    side: usize,
-    /// The last key verified in the current table.
-    low: Option<Vec<Literal>>,
-    /// Chunks verified in the current table.
-    chunks: u64,
-    rechecks: Retries,
-    mismatches: BTreeSet<Mismatch>,
+/// Where a verification starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum VerifyFrom {
+    /// What earlier drivers have verified still holds.
+    Checkpoints,
+    Start,
 }
 
-/// The progress of a verification pass.
-pub(crate) enum PassProgress {
-    /// The table index, and the number of its chunks verified so far.
-    Partial(usize, u64),
-    /// The pass is done. These rows still differ, possibly because they change constantly.
-    Complete(BTreeSet<Mismatch>),
+/// A verification of all rows, table by table: parents are repaired before their children.
+pub(crate) struct VerifyPass {
+    pub shared: Rc<SharedState>,
+    pub streams: StreamStates,
 }
 
 impl VerifyPass {
-    pub(crate) fn new(shared: Rc<SharedState>) -> Self {
-        Self {
-            verifier: Verifier::new(shared),
-            table: 0,
-            side: 0,
-            low: None,
-            chunks: 0,
-            rechecks: Backoff::fixed(RECHECK_PAUSE).attempts(RECHECK_ROUNDS + 1),
-            mismatches: BTreeSet::new(),
+    /// Returns the shard that stores the checkpoints. The rollback window has none.
+    fn store(&self) -> Option<ShardId> {
+        let source = self.streams.keys().next();
+        let source = source.filter(|_| self.shared.checkpoint.serving == Layout::Old)?;
+        Some(self.shared.checkpoint_source(*source).store)
+    }
+
+    /// Returns the rows that still differ at the end, possibly because they change constantly.
+    pub(crate) async fn run(self, from: VerifyFrom) -> Result<BTreeSet<Mismatch>, ReshardError> {
+        let mut verifier = Verifier::new(self.shared.clone());
+        if let Some(store) = self.store().filter(|_| from == VerifyFrom::Start) {
+            let conn = verifier.conns.on(store).await?;
+            clear_checkpoints(conn, self.shared.checkpoint.job, BulkPass::Verification).await?;
         }
-    }
-
-    /// True until the first chunk is verified.
-    pub(crate) fn is_new(&self) -> bool {
-        (self.table, self.chunks) == (0, 0)
-    }
-
-    /// Verifies the next chunk, or rechecks the mismatches after the last one.
-    pub(crate) async fn step(
-        &mut self,
-        streams: &StreamStates,
-    ) -> Result<PassProgress, ReshardError> {
-        let verifier = &mut self.verifier;
-        if self.table == verifier.shared.tables.len() {
-            if self.mismatches.is_empty() || !self.rechecks.wait().await {
-                collisions::check(&verifier.shared, streams, &self.mismatches).await?;
-                return Ok(PassProgress::Complete(std::mem::take(&mut self.mismatches)));
+        let connect = |shard| ShardConns::new(self.shared.servers.clone(), Role::Compare(shard));
+        let mut conns =
+            BTreeMap::from_iter(self.shared.primaries.shards().map(|s| (s, connect(s))));
+        let mut mismatches = BTreeSet::new();
+        for (table_index, table) in self.shared.tables.iter().enumerate() {
+            let is_recollated = table
+                .conversion
+                .as_ref()
+                .is_some_and(|c| c.is_key_recollated);
+            let listed: &[_] = if is_recollated {
+                &[Some(ListedCopy::Serving), Some(ListedCopy::Shadow)]
+            } else {
+                &[None]
+            };
+            for listed in listed {
+                mismatches.extend(self.compare(table_index, *listed, &mut conns).await?);
+                self.settle(&mut verifier, &mut mismatches, MISMATCHES_MAX)
+                    .await?;
+                self.limit(&mismatches).await?;
             }
-            self.mismatches = verifier.recheck(&self.mismatches).await?;
-            return Ok(PassProgress::Partial(self.table, 0));
         }
-        let table = &verifier.shared.tables[self.table];
-        let low = self.low.as_deref();
-        let is_listed = table
-            .conversion
-            .as_ref()
-            .is_some_and(|c| c.is_key_recollated);
-        let has_more_sides = is_listed && self.side + 1 < table.sources.len() + table.targets.len();
-        let is_in_chain =
-            verifier.shared.has_chains && table.foreign_keys.iter().any(|key| key.changes_rows());
-        let (high, more) = if is_listed {
-            verifier.compare_listed(self.table, self.side, low).await?
-        } else {
-            verifier.compare_chunk(self.table, low).await?
+        self.settle(&mut verifier, &mut mismatches, 0).await?;
+        collisions::check(&self.shared, &self.streams, &mismatches).await?;
+        Ok(mismatches)
+    }
+
+    /// Compares one table: each shard by itself if that is possible, and else all of them together.
+    async fn compare(
+        &self,
+        table_index: usize,
+        listed: Option<ListedCopy>,
+        conns: &mut BTreeMap<ShardId, ShardConns>,
+    ) -> Result<BTreeSet<Mismatch>, ReshardError> {
+        let table = &self.shared.tables[table_index];
+        let shards = match listed {
+            Some(ListedCopy::Shadow) => &table.targets[..],
+            Some(ListedCopy::Serving) => &table.sources[..],
+            None if table.is_local() => &table.sources[..],
+            None => table.sources.get(..1).unwrap_or_default(),
         };
-        if is_in_chain || verifier.shared.needs_repair.get() {
-            CopyStream::repair(&verifier.shared, streams, &more).await?;
+        let first_number = match listed {
+            Some(ListedCopy::Shadow) => table.sources.len(),
+            _ => 0,
+        };
+        let chosen = conns.iter_mut().filter(|(shard, _)| shards.contains(shard));
+        let mut parts = Vec::new();
+        for (number, (shard, conns)) in (first_number as u16..).zip(chosen) {
+            let part = BulkPart {
+                id: PartId {
+                    pass: BulkPass::Verification,
+                    table: table.id,
+                    number,
+                },
+                shard: *shard,
+                job: self.store().map(|_| self.shared.checkpoint.job),
+                sized_like: None,
+            };
+            parts.push((
+                part,
+                TableComparison::new(self, conns, table_index, *shard, listed),
+            ));
         }
-        self.mismatches.extend(more);
-        self.limit_mismatches(streams).await?;
-        self.chunks += 1;
-        let done = PassProgress::Partial(self.table, self.chunks);
-        if high.is_none() && has_more_sides {
-            self.side += 1;
-        } else if high.is_none() {
-            self.table += 1;
-            self.side = 0;
-            self.chunks = 0;
-        }
-        self.low = high;
-        Ok(done)
+        self.shared.engine.run(&mut parts).await?;
+        Ok(parts
+            .into_iter()
+            .flat_map(|(_, part)| part.mismatches)
+            .collect())
     }
 
-    /// Fails if there are too many mismatches, after giving catch-up time to copy a burst of changes.
-    async fn limit_mismatches(&mut self, streams: &StreamStates) -> Result<(), ReshardError> {
-        let mut retries = Backoff::fixed(RECHECK_PAUSE).attempts(RECHECK_ROUNDS + 1);
-        while let Some(pause) = retries.next_pause() {
-            if self.mismatches.len() <= MISMATCHES_MAX {
-                return Ok(());
-            }
-            tokio::time::sleep(pause).await;
-            self.mismatches = self.verifier.recheck(&self.mismatches).await?;
+    /// Gives catch-up time to reduce the mismatches to `count`.
+    async fn settle(
+        &self,
+        verifier: &mut Verifier,
+        mismatches: &mut BTreeSet<Mismatch>,
+        count: usize,
+    ) -> Result<(), ReshardError> {
+        let mut rechecks = recheck_pauses();
+        while mismatches.len() > count && rechecks.wait().await {
+            *mismatches = verifier.recheck(mismatches).await?;
         }
-        collisions::check(&self.verifier.shared, streams, &self.mismatches).await?;
-        let (n, row) = self.mismatches.first().cloned().unwrap_or_default();
-        let tables = &self.verifier.shared.tables;
-        let one = tables.get(n).map(|t| t.mismatch_message(&row));
+        Ok(())
+    }
+
+    /// Fails if there are too many mismatches.
+    async fn limit(&self, mismatches: &BTreeSet<Mismatch>) -> Result<(), ReshardError> {
+        let Some((n, row)) = mismatches
+            .first()
+            .filter(|_| mismatches.len() > MISMATCHES_MAX)
+        else {
+            return Ok(());
+        };
+        collisions::check(&self.shared, &self.streams, mismatches).await?;
         Err(ReshardError::new(format!(
             "more than {MISMATCHES_MAX} rows differ; for example, {}",
-            one.unwrap_or_default()
+            self.shared.tables[*n].mismatch_message(row)
         )))
     }
+}
+
+fn recheck_pauses() -> supervisor::Retries {
+    Backoff::fixed(RECHECK_PAUSE).attempts(RECHECK_ROUNDS + 1)
 }

@@ -7,6 +7,7 @@ pub mod backfill_locks;
 mod balancing;
 mod bank_adoption;
 mod bank_workload;
+mod bulk_passes;
 mod chained_cascades;
 pub mod constraint_names;
 mod cutover_faults;

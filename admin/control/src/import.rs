@@ -4,6 +4,7 @@
 mod database;
 mod handler;
 mod new_database;
+mod placement;
 mod rows;
 mod table;
 mod target;

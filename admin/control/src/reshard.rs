@@ -11,6 +11,7 @@ mod partition_move;
 mod partition_weights;
 mod referenced_tables;
 pub(crate) mod rules_file;
+mod split;
 mod table_groups;
 mod views;
 
@@ -154,6 +155,12 @@ async fn examine(
     let mut notes: Vec<_> = found
         .iter()
         .flat_map(estimate_notes)
+        .chain(split::cost_notes(
+            catalog,
+            &request.operation,
+            &jobs,
+            &found,
+        ))
         .chain(methods.into_iter().flatten())
         .chain(space_notes)
         .chain(objects.notes)
@@ -349,6 +356,7 @@ fn plan_jobs(
     }
     let mut tables = match &request.operation {
         ReshardOperation::Spread { .. } => plan_spread(catalog, weighted)?,
+        ReshardOperation::Split { shard, to } => split::plan_split(catalog, shard, to)?,
         ReshardOperation::Drain { shards } => plan_drain(catalog, shards)?,
         ReshardOperation::Remove { .. } => Vec::new(),
         ReshardOperation::Move {

@@ -69,7 +69,9 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
     view.parts = job.progress().into_iter().map(part).collect();
     let done = job.done_shards();
     let all = view.parts.len();
-    if all > 0 {
+    if let Some(progress) = state.provisioning.get(&job.id) {
+        view.progress.clone_from(&progress.stage);
+    } else if all > 0 {
         view.progress = format!("{done} of {all} shards");
     }
 }

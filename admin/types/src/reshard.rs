@@ -22,6 +22,13 @@ pub enum ReshardOperation {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         by_size: bool,
     },
+    /// Moves half of one shard's slots to another shard, in every hash table group.
+    Split {
+        /// Name of the shard that is split.
+        shard: String,
+        /// Name of the shard that gets the slots.
+        to: String,
+    },
     /// Moves all rows off the given shards.
     Drain {
         /// Names of the shards to drain.
@@ -93,7 +100,7 @@ impl ReshardOperation {
             }
             Self::Rules { tables } => tables.iter_mut().map(|rule| &mut rule.table).collect(),
             Self::RulesFile { database, .. } | Self::Leave { database, .. } => vec![database],
-            Self::Drain { .. } | Self::Remove { .. } => Vec::new(),
+            Self::Split { .. } | Self::Drain { .. } | Self::Remove { .. } => Vec::new(),
         }
     }
 }

@@ -21,6 +21,7 @@ pub mod function;
 pub mod global_index;
 pub mod globals;
 pub mod group;
+pub mod hash_layout;
 pub mod hash_slot;
 pub mod incarnation;
 pub mod index_job;

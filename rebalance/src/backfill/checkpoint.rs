@@ -1,5 +1,5 @@
-//! Checkpoints of a job, stored on the source shards. Repeating work is harmless but skipping it is not, so a
-//! position is saved only after all rows before it are copied.
+//! Checkpoints of catch-up, stored on the source shards beside those of the bulk engine. Repeating work is
+//! harmless but skipping it is not, so a position is saved only after all changes before it are copied.
 //!
 //! A checkpoint follows the changes that it covers in the source's binlog, so a replica that has the
 //! checkpoint has those changes too.
@@ -8,29 +8,23 @@
 //! new primary, which the repair after every change of primary makes up for.
 
 use crate::ReshardError;
-use crate::model::primary_key::Literal;
+use crate::backfill::row_diff::Mismatch;
 use crate::model::table_names::Layout;
 use crate::server::connections::Servers;
 use crate::server::primaries::Primaries;
 use catalog::{JobId, ShardId, TableId};
 use shard::{BinlogPosition, GtidSet, ResumePoint, ServerConn};
 use sql::literal::quote_string;
+use std::collections::BTreeSet;
 
 /// The pseudo table id under which the binlog position is stored.
 const LOG: TableId = TableId(0);
 /// The pseudo table id of the marker that a shard commits with its part of a row move.
 const ROWS_MOVED: TableId = TableId(u64::MAX);
-/// Separates the literals of a key, and the parts of a binlog checkpoint.
+/// Separates the parts of a binlog checkpoint.
 const SEPARATOR: &str = "\n";
-
-/// How far a table's backfill has progressed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum BackfillPosition {
-    /// Up to and including the row with this key.
-    UpTo(Vec<Literal>),
-    /// All rows are copied.
-    Complete,
-}
+/// A longer list of mismatches is not stored.
+const LISTED_BYTES_MAX: usize = 1 << 18;
 
 /// A server that rows are read from, and where its checkpoints are.
 #[derive(Debug, Clone)]
@@ -120,37 +114,6 @@ impl Checkpoint {
         Ok(())
     }
 
-    /// Returns a table's backfill position on this shard and the number of rows copied.
-    pub(crate) async fn backfill_position(
-        self,
-        conn: &mut ServerConn,
-        table: TableId,
-    ) -> Result<Option<(BackfillPosition, u64)>, ReshardError> {
-        let found = self.read(conn, table).await?;
-        Ok(found.map(|(stored, rows)| {
-            if stored.is_empty() {
-                (BackfillPosition::Complete, rows)
-            } else {
-                let literals = stored.split(SEPARATOR).map(str::to_string);
-                (BackfillPosition::UpTo(literals.collect()), rows)
-            }
-        }))
-    }
-
-    pub(crate) async fn set_backfill_position(
-        self,
-        conn: &mut ServerConn,
-        table: TableId,
-        copied: &BackfillPosition,
-        rows: u64,
-    ) -> Result<(), ReshardError> {
-        let stored = match copied {
-            BackfillPosition::UpTo(literals) => literals.join(SEPARATOR),
-            BackfillPosition::Complete => String::new(),
-        };
-        self.write(conn, table, &stored, rows).await
-    }
-
     /// Returns the point before which every change is copied, and true if the shadow tables need a repair
     /// because a shard has had another primary. Returns `None` if this server cannot resume.
     pub(crate) async fn resume_point(
@@ -176,14 +139,20 @@ impl Checkpoint {
         Ok(can_resume.then_some((ResumePoint { position, gtids }, needs_repair)))
     }
 
-    /// True if rows copied before the stored binlog position may differ from their shadow rows.
-    pub(crate) async fn had_mismatches(
+    /// Returns the rows that were copied before the stored binlog position, and may differ from their shadow
+    /// rows; `None` if they are not known.
+    pub(crate) async fn mismatches(
         self,
         conn: &mut ServerConn,
         source: &CheckpointSource,
-    ) -> Result<bool, ReshardError> {
-        let found = self.read(conn, source.log).await?;
-        Ok(found.is_some_and(|(_, mismatches)| mismatches > 0))
+    ) -> Result<Option<BTreeSet<Mismatch>>, ReshardError> {
+        Ok(match self.read(conn, source.log).await? {
+            Some((stored, 1..)) => {
+                let listed = stored.splitn(4, SEPARATOR).nth(3);
+                listed.and_then(|listed| serde_json::from_str(listed).ok())
+            }
+            _ => Some(BTreeSet::new()),
+        })
     }
 
     /// Stores the point in the source's binlog at which catch-up starts.
@@ -194,19 +163,19 @@ impl Checkpoint {
         point: &ResumePoint,
         primaries: &Primaries,
     ) -> Result<(), ReshardError> {
-        let has_mismatches = false;
-        self.set_resume_point(conn, source, point, Some(primaries), has_mismatches)
+        self.set_resume_point(conn, source, point, Some(primaries), Some(BTreeSet::new()))
             .await
     }
 
-    /// Stores a point in the source's binlog. `primaries` is `None` while the shadow tables need a repair.
+    /// Stores a point in the source's binlog. `primaries` is `None` while the shadow tables need a repair,
+    /// and `mismatches` if they are not known.
     pub(crate) async fn set_resume_point(
         self,
         conn: &mut ServerConn,
         source: &CheckpointSource,
         point: &ResumePoint,
         primaries: Option<&Primaries>,
-        has_mismatches: bool,
+        mismatches: Option<BTreeSet<Mismatch>>,
     ) -> Result<(), ReshardError> {
         let own = &source.server_id;
         let parts = [
@@ -214,7 +183,13 @@ impl Checkpoint {
             point.gtids.as_ref().map(GtidSet::to_string),
             primaries.map(Primaries::to_string),
         ];
-        let stored = parts.map(Option::unwrap_or_default).join(SEPARATOR);
+        let mut stored = parts.map(Option::unwrap_or_default).join(SEPARATOR);
+        let has_mismatches = mismatches.as_ref().is_none_or(|rows| !rows.is_empty());
+        let listed = mismatches.and_then(|rows| serde_json::to_string(&rows).ok());
+        if let Some(listed) = listed.filter(|text| has_mismatches && text.len() <= LISTED_BYTES_MAX)
+        {
+            stored = format!("{stored}{SEPARATOR}{listed}");
+        }
         self.write(conn, source.log, &stored, has_mismatches.into())
             .await
     }
@@ -256,13 +231,4 @@ impl Checkpoint {
         conn.run(&sql).await?;
         Ok(())
     }
-}
-
-/// Commits a small write. With semi-sync, a replica then has everything that the server logged before it.
-pub(crate) async fn commit_probe(conn: &mut ServerConn) -> Result<(), ReshardError> {
-    // No job has the id 0.
-    let sql = "INSERT INTO shardwright_sys.reshard (job, direction, table_id, place, copied_rows) \
-               VALUES (0, 'there', 0, '', 0) ON DUPLICATE KEY UPDATE copied_rows = copied_rows + 1";
-    conn.run(sql).await?;
-    Ok(())
 }

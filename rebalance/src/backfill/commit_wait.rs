@@ -53,10 +53,14 @@ impl RowLocker<'_> {
     async fn keys(&mut self, condition: &str, lock: &str) -> Result<Keys, ReshardError> {
         let key = &self.table.key;
         let copy = self.copy;
-        // A lock on a secondary index would not wait for changes to other columns.
+        // A lock on a secondary index waits only for changes to the columns that are read.
+        let mut list = key.select_list();
+        if key.is_substitute() {
+            list = format!("{list}, {}", self.table.fingerprint);
+        }
         let sql = format!(
-            "SELECT {} FROM {copy} FORCE INDEX (PRIMARY) WHERE {condition}{lock}",
-            key.select_list()
+            "SELECT {list} FROM {copy} {} WHERE {condition}{lock}",
+            key.index_hint()
         );
         self.conn.query(sql.as_bytes()).await?;
         self.conn.flush().await?;

@@ -11,33 +11,33 @@
 //! A primary sends a transaction to binlog readers before a replica has it, so a stream can act on a change
 //! that a failover then loses. The new primary's binlog does not name such rows; see [`CopyStream::repair`].
 
+mod chunks;
 mod middle_rows;
 mod row_copy;
 
 use crate::ReshardError;
-use crate::backfill::checkpoint::{BackfillPosition, Checkpoint, CheckpointSource};
-use crate::backfill::commit_wait;
-use crate::backfill::rate_limit::{StreamLimiter, rest_time};
-use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, find_mismatches, recheck};
+use crate::backfill::checkpoint::{Checkpoint, CheckpointSource};
+use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, RowDiff, recheck};
 use crate::catch_up::change_log::ChangeConsumer;
 use crate::catch_up::change_queue::{ChangeBatch, ChangeQueue, ChangedKeys};
 use crate::model::cascade_chain::has_chains;
+use crate::model::changed_rows::ChangedRows;
 use crate::model::moving_table::MovingTable;
-use crate::model::primary_key::{ChangedRows, Literal};
 use crate::model::row_placement::RowPlacer;
-use crate::model::table_names::Layout;
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::primaries::Primaries;
-use catalog::{Capability, ShardId, TableName};
-use shard::{BinlogPosition, ResumePoint, ServerConn};
+use bulk::BulkEngine;
+use bulk::primary_key::Literal;
+use catalog::{ShardId, TableName};
+use chunks::backfill_parts;
+use shard::{BinlogPosition, ResumePoint};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::sync::MutexGuard;
 
-/// Rows per chunk.
-pub(crate) const CHUNK_ROWS: u32 = 5_000;
 /// Changed rows per statement.
 const CHANGED_MAX: usize = 250;
 /// How often the binlog position is checkpointed.
@@ -69,13 +69,8 @@ pub(crate) struct SharedState {
     /// True if unknown rows may have been altered or dropped in copying since the last verification began.
     /// Cutover then requires another verification.
     pub needs_verification: Cell<bool>,
-    /// True while no new chunk may start.
-    pub is_paused: Cell<bool>,
-    /// Rate limit per stream; 0 means unlimited.
-    pub rows_per_second: Cell<u64>,
-    /// Percentage of the time that each stream may spend on backfill.
-    pub work_percent: Cell<u8>,
-    pub stream_limiter: StreamLimiter,
+    /// Runs the backfill and the verification.
+    pub engine: BulkEngine,
     /// Held for each step on a table that [`MovingTable::needs_serial_steps`].
     pub relocation_lock: tokio::sync::Mutex<()>,
     /// True if the job has cascades over several keys; see [`crate::model::cascade_chain`].
@@ -98,6 +93,7 @@ impl SharedState {
         let has_chains = has_chains(&tables);
         let shares_rows = has_chains && tables.iter().any(|table| table.can_relocate);
         Self {
+            engine: BulkEngine::start(servers.cluster_shards(), primaries.shards().collect()),
             has_chains,
             chain_lock: shares_rows.then(tokio::sync::Mutex::default),
             open_batches: Cell::new(0),
@@ -110,11 +106,6 @@ impl SharedState {
             // The warnings that an earlier driver or attempt received are lost.
             needs_verification: Cell::new(has_chains || tables.iter().any(may_differ)),
             tables,
-            // Paused until the limits are applied.
-            is_paused: Cell::new(true),
-            stream_limiter: Default::default(),
-            rows_per_second: Cell::new(0),
-            work_percent: Cell::new(100),
             relocation_lock: tokio::sync::Mutex::default(),
         }
     }
@@ -143,11 +134,10 @@ pub(crate) struct StreamState {
     pub seen: RefCell<BinlogPosition>,
     /// The end of the binlog when the stream started: a resumed stream can have a large backlog.
     initial_end: RefCell<BinlogPosition>,
-    /// By table index: the rows copied, and whether the backfill is complete.
-    pub tables: RefCell<BTreeMap<usize, (u64, bool)>>,
+    is_backfilled: Cell<bool>,
     /// Rows that differed after being copied, mostly because they had changed again.
     pub mismatches: RefCell<BTreeSet<Mismatch>>,
-    /// True if `mismatches` is incomplete: an earlier stream had some, or there were too many.
+    /// True if `mismatches` is incomplete: there were too many to keep or to store.
     pub has_lost_mismatches: Cell<bool>,
     pub failed: RefCell<Option<ReshardError>>,
     /// Held during each step; taking it pauses the stream between steps.
@@ -167,7 +157,7 @@ impl ChangeConsumer for StreamState {
 impl StreamState {
     /// True if every row was copied at least once.
     pub(crate) fn is_backfilled(&self) -> bool {
-        self.tables.borrow().values().all(|(_, is_done)| *is_done)
+        self.is_backfilled.get()
     }
 
     /// True if the shadow tables lack only the most recent changes, so that verification can start.
@@ -248,69 +238,46 @@ impl CopyStream {
         stream.state.initial_end.replace(end.unwrap_or_default());
         let stored = shared.checkpoint_source(source);
         let conn = stream.readers.on(stored.store).await?;
-        if shared.checkpoint.had_mismatches(conn, &stored).await? {
+        if let Some(mismatches) = shared.checkpoint.mismatches(conn, &stored).await? {
+            stream.state.mismatches.replace(mismatches);
+        } else {
             stream.state.has_lost_mismatches.set(true);
             shared.needs_verification.set(true);
         }
-        let mut known = BTreeMap::new();
-        for (n, table) in shared.tables.iter().enumerate() {
-            if table.sources.contains(&source) {
-                let copied = shared.checkpoint.backfill_position(conn, table.id).await?;
-                let rows = copied.as_ref().map_or(0, |(_, rows)| *rows);
-                // In the rollback window the shadow tables start out complete.
-                let is_done = shared.checkpoint.serving == Layout::New
-                    || matches!(copied, Some((BackfillPosition::Complete, _)));
-                known.insert(n, (rows, is_done));
-            }
+        let mut is_backfilled = true;
+        for (_, part) in backfill_parts(&shared, source) {
+            is_backfilled =
+                is_backfilled && bulk::is_complete(conn, shared.checkpoint.job, part.id).await?;
         }
-        stream.state.tables.replace(known);
+        stream.state.is_backfilled.set(is_backfilled);
         Ok(stream)
     }
 
     /// Copies until an error occurs, and stores the error in the stream's state.
     pub(crate) async fn run(mut self) {
-        let state = self.state.clone();
-        let shared = self.shared.clone();
-        let mut chunk_rows = 0;
-        let mut chunk_time = Duration::ZERO;
-        let mut ended = Instant::now();
+        let Err(error) = self.copy_all().await;
+        self.state.failed.replace(Some(error));
+    }
+
+    async fn copy_all(&mut self) -> Result<Infallible, ReshardError> {
+        self.backfill().await?;
         loop {
-            // Use the current limits, so that lifting one ends the rest early.
-            let rate = &self.shared.rows_per_second;
-            let percent = &self.shared.work_percent;
-            let rests_until = ended + rest_time(chunk_rows, chunk_time, rate.get(), percent.get());
-            let step = async {
-                let _guard = state.step_lock.lock().await;
-                let changed = self.copy_changes().await?;
-                let began = Instant::now();
-                let rests = shared.is_paused.get() || began < rests_until;
-                let copied = match shared.stream_limiter.begin() {
-                    Some(_permit) if !rests => self.copy_chunk().await?,
-                    _ => None,
-                };
-                Ok::<_, ReshardError>((changed, copied, began.elapsed()))
-            };
-            match step.await {
-                Ok((_, Some(rows), took)) => {
-                    chunk_rows = rows;
-                    chunk_time = took;
-                    ended = Instant::now();
-                }
-                Ok((true, None, _)) => {}
-                Ok((false, None, _)) => {
-                    self.readers.clear_idle();
-                    self.writers.clear_idle();
-                    let notified = self.changes.notify.notified();
-                    let rest = rests_until.saturating_duration_since(Instant::now());
-                    let idle = if rest.is_zero() { IDLE } else { rest.min(IDLE) };
-                    let _ = tokio::time::timeout(idle, notified).await;
-                }
-                Err(error) => {
-                    state.failed.replace(Some(error));
-                    return;
-                }
-            }
+            self.catch_up(IDLE).await?;
         }
+    }
+
+    /// Copies the pending changes or, if there are none, waits up to `pause` for some.
+    async fn catch_up(&mut self, pause: Duration) -> Result<(), ReshardError> {
+        let state = self.state.clone();
+        let guard = state.step_lock.lock().await;
+        let has_copied = self.copy_changes().await?;
+        drop(guard);
+        if !has_copied && !pause.is_zero() {
+            self.readers.clear_idle();
+            self.writers.clear_idle();
+            let _ = tokio::time::timeout(pause, self.changes.notify.notified()).await;
+        }
+        Ok(())
     }
 
     /// Copies the pending changes; returns false if there were none.
@@ -335,8 +302,8 @@ impl CopyStream {
                 self.recheck_mismatches().await?;
             }
             let state = &self.state;
-            let has_mismatches =
-                state.has_lost_mismatches.get() || !state.mismatches.borrow().is_empty();
+            let mismatches =
+                (!state.has_lost_mismatches.get()).then(|| state.mismatches.borrow().clone());
             let conn = self.readers.on(source).await?;
             let primaries = &self.shared.primaries;
             primaries.check(source, conn).await?;
@@ -344,7 +311,7 @@ impl CopyStream {
             let stored = self.shared.checkpoint_source(source);
             let conn = self.readers.on(stored.store).await?;
             checkpoint
-                .set_resume_point(conn, &stored, &resume, primaries, has_mismatches)
+                .set_resume_point(conn, &stored, &resume, primaries, mismatches)
                 .await?;
             self.checkpointed_at = Instant::now();
             self.checkpointed = resume;
@@ -480,97 +447,17 @@ impl CopyStream {
             } else {
                 &table.sources
             };
-            let more = find_mismatches(
-                &mut self.writers,
+            let mut diff = RowDiff {
+                conns: &mut self.writers,
                 table_index,
                 table,
-                compared,
-                &serving,
-                &rows,
-            )
-            .await?;
+                sources: compared,
+                serving: &serving,
+            };
+            let more = diff.mismatches(&rows).await?;
             self.add_mismatches(more).await?;
         }
         drop(guard);
         self.copy_orphans(table, &rows, &referenced).await
     }
-
-    /// Copies the next chunk of the first incomplete table and returns its row count; `None` if the backfill
-    /// is complete.
-    async fn copy_chunk(&mut self) -> Result<Option<u64>, ReshardError> {
-        let next = {
-            let tables = self.state.tables.borrow();
-            tables
-                .iter()
-                .find(|(_, (_, is_done))| !is_done)
-                .map(|(table_index, (rows, _))| (*table_index, *rows))
-        };
-        let Some((table_index, before)) = next else {
-            return Ok(None);
-        };
-        let shared = self.shared.clone();
-        let table = &shared.tables[table_index];
-        let checkpoint = shared.checkpoint;
-        let source = self.source;
-        let _guard = if table.needs_serial_steps() {
-            Some(shared.relocation_lock.lock().await)
-        } else {
-            None
-        };
-        let store = shared.checkpoint_source(source).store;
-        let conn = self.readers.on(store).await?;
-        let low = match checkpoint.backfill_position(conn, table.id).await? {
-            Some((BackfillPosition::UpTo(low), _)) => Some(low),
-            _ => None,
-        };
-        // A lower work percentage uses smaller chunks: statements can be delayed for the duration of one.
-        let rows = CHUNK_ROWS * u32::from(shared.work_percent.get().clamp(5, 100)) / 100;
-        let serving = shared.serving(table);
-        let conn = self.readers.on(source).await?;
-        let high = chunk_end(conn, table, &serving, low.as_deref(), rows).await?;
-        let chunk = table.copied_rows(&table.key.between(low.as_deref(), high.as_deref()));
-        // MariaDB's snapshots are consistent with its binlog; see `start_point`.
-        if conn.has(Capability::Binlog) && !conn.version.contains("MariaDB") {
-            commit_wait::wait_for(conn, table, &serving, &chunk).await?;
-        }
-        let rows = self
-            .copy_from(table, source, &chunk, Read::Snapshot)
-            .await?;
-        let copied = match high {
-            Some(high) => BackfillPosition::UpTo(high),
-            None => BackfillPosition::Complete,
-        };
-        let conn = self.readers.on(store).await?;
-        let all = before + rows;
-        checkpoint
-            .set_backfill_position(conn, table.id, &copied, all)
-            .await?;
-        let is_done = copied == BackfillPosition::Complete;
-        self.state
-            .tables
-            .borrow_mut()
-            .insert(table_index, (all, is_done));
-        Ok(Some(rows))
-    }
-}
-
-/// Returns the key of the last row in the chunk of `rows` rows after `low`; `None` if fewer rows remain.
-pub(crate) async fn chunk_end(
-    conn: &mut ServerConn,
-    table: &MovingTable,
-    copy: &str,
-    low: Option<&[String]>,
-    rows: u32,
-) -> Result<Option<Vec<String>>, ReshardError> {
-    let key = &table.key;
-    let sql = format!(
-        "SELECT {} FROM {copy} WHERE {} ORDER BY {} LIMIT {}, 1",
-        key.select_list(),
-        table.copied_rows(&key.between(low, None)),
-        key.order(),
-        rows - 1
-    );
-    let result = conn.run(&sql).await?;
-    let rows = result.text_rows()?;
-    Ok(rows.first().map(|row| key.literals(row)))
 }

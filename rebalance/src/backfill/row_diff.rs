@@ -57,40 +57,104 @@ pub(crate) async fn checksum(
     Ok(both.ok_or(wire::Malformed("a checksum"))?)
 }
 
-/// Returns the checksum of the matching rows of `copy`, a quoted table name, on all `shards`.
-async fn total_checksum(
-    conns: &mut ShardConns,
-    table: &MovingTable,
-    shards: &[ShardId],
-    copy: &str,
-    rows: &str,
-) -> Result<Checksum, ReshardError> {
-    let mut sum = (0, 0);
-    for shard in shards {
-        let conn = conns.on(*shard).await?;
-        let from = rows_of(conn, table, copy, rows).await?;
-        let (count, prints) = checksum(conn, table, &from).await?;
-        sum = (sum.0 + count, sum.1 ^ prints);
-    }
-    Ok(sum)
+/// The checksums of some rows in the serving and the shadow table, by shard.
+pub(crate) struct Checksums {
+    pub serving: BTreeMap<ShardId, Checksum>,
+    pub shadow: BTreeMap<ShardId, Checksum>,
 }
 
-/// Returns the fingerprint of each row, by the condition that identifies it.
-async fn fingerprints(
-    conns: &mut ShardConns,
-    table: &MovingTable,
-    shards: &[ShardId],
-    copy: &str,
-    rows: &str,
-) -> Result<BTreeMap<String, u64>, ReshardError> {
-    let print = &table.fingerprint;
-    let key = table.key.select_list();
-    let mut out = BTreeMap::<String, u64>::new();
-    for shard in shards {
-        let conn = conns.on(*shard).await?;
-        let from = rows_of(conn, table, copy, rows).await?;
-        let sql = format!("SELECT {print}, {key} FROM {from}");
-        for row in conn.run(&sql).await?.text_rows()? {
+fn total(checksums: &BTreeMap<ShardId, Checksum>, shards: &[ShardId]) -> Checksum {
+    let own = shards.iter().filter_map(|shard| checksums.get(shard));
+    own.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 ^ one.1))
+}
+
+/// Compares the serving table on some sources with the shadow tables that get their rows.
+pub(crate) struct RowDiff<'d> {
+    pub conns: &'d mut ShardConns,
+    pub table_index: usize,
+    pub table: &'d MovingTable,
+    pub sources: &'d [ShardId],
+    /// The current quoted name of the serving table.
+    pub serving: &'d str,
+}
+
+impl<'d> RowDiff<'d> {
+    /// Returns the checksums of the rows that match a condition.
+    pub(crate) async fn checksums(&mut self, rows: &str) -> Result<Checksums, ReshardError> {
+        let table = self.table;
+        let targets = if table.is_local() {
+            self.sources
+        } else {
+            &table.targets
+        };
+        let expected = table.verified_rows(rows);
+        Ok(Checksums {
+            serving: self
+                .checksums_of(self.sources, self.serving, &expected)
+                .await?,
+            shadow: self
+                .checksums_of(targets, &table.shadow_sql(), rows)
+                .await?,
+        })
+    }
+
+    async fn checksums_of(
+        &mut self,
+        shards: &[ShardId],
+        copy: &str,
+        rows: &str,
+    ) -> Result<BTreeMap<ShardId, Checksum>, ReshardError> {
+        let table = self.table;
+        let read = async |conn: &mut ServerConn| {
+            let from = rows_of(conn, table, copy, rows).await?;
+            checksum(conn, table, &from).await
+        };
+        self.conns.on_each(shards, read).await
+    }
+
+    /// Returns the sources and targets that should have the same rows, but do not.
+    pub(crate) fn differing(&self, checksums: &Checksums) -> Vec<(&'d [ShardId], &'d [ShardId])> {
+        let table = self.table;
+        // Each shard has all rows of a reference table.
+        let together = match table.to {
+            Placement::Reference => 1,
+            _ => table.targets.len().max(1),
+        };
+        let mut pairs = if table.is_local() {
+            Vec::from_iter(self.sources.chunks(1).map(|own| (own, own)))
+        } else {
+            Vec::from_iter(
+                table
+                    .targets
+                    .chunks(together)
+                    .map(|targets| (self.sources, targets)),
+            )
+        };
+        pairs.retain(|(sources, targets)| {
+            total(&checksums.serving, sources) != total(&checksums.shadow, targets)
+        });
+        pairs
+    }
+
+    /// Returns the fingerprint of each row, by the condition that identifies it.
+    async fn fingerprints(
+        &mut self,
+        shards: &[ShardId],
+        copy: &str,
+        rows: &str,
+    ) -> Result<BTreeMap<String, u64>, ReshardError> {
+        let table = self.table;
+        let read = async |conn: &mut ServerConn| {
+            let from = rows_of(conn, table, copy, rows).await?;
+            let sql = format!(
+                "SELECT {}, {} FROM {from}",
+                table.fingerprint,
+                table.key.select_list()
+            );
+            Ok(conn.rows_of(&sql).await?)
+        };
+        let mut out = BTreeMap::<String, u64>::new();
+        for row in self.conns.on_each(shards, read).await?.values().flatten() {
             let Some((print, key)) = row.split_first() else {
                 continue;
             };
@@ -100,50 +164,48 @@ async fn fingerprints(
             let entry = out.entry(condition).or_default();
             *entry = entry.wrapping_mul(31).wrapping_add(print);
         }
+        Ok(out)
     }
-    Ok(out)
-}
 
-/// Returns the rows matching the condition `rows` that differ between the serving and the shadow table.
-/// `serving` is the quoted name of the serving table on `sources`.
-pub(crate) async fn find_mismatches(
-    conns: &mut ShardConns,
-    table_index: usize,
-    table: &MovingTable,
-    sources: &[ShardId],
-    serving: &str,
-    rows: &str,
-) -> Result<BTreeSet<Mismatch>, ReshardError> {
-    let next = table.shadow_sql();
-    let mut out = BTreeSet::new();
-    // Each shard has all rows of a reference table.
-    let together = match table.to {
-        Placement::Reference => 1,
-        _ => table.targets.len().max(1),
-    };
-    let pairs = if table.is_local() {
-        Vec::from_iter(sources.chunks(1).map(|own| (own, own)))
-    } else {
-        Vec::from_iter(
-            table
-                .targets
-                .chunks(together)
-                .map(|targets| (sources, targets)),
-        )
-    };
-    let expected = table.verified_rows(rows);
-    for (sources, targets) in pairs {
-        let old = total_checksum(conns, table, sources, serving, &expected).await?;
-        if old == total_checksum(conns, table, targets, &next, rows).await? {
-            continue;
+    /// Compares the rows that match a condition one by one, on the shards whose `checksums` differ.
+    pub(crate) async fn list(
+        &mut self,
+        rows: &str,
+        checksums: &Checksums,
+    ) -> Result<BTreeSet<Mismatch>, ReshardError> {
+        let expected = self.table.verified_rows(rows);
+        let shadow = self.table.shadow_sql();
+        let mut out = BTreeSet::new();
+        for (sources, targets) in self.differing(checksums) {
+            let old = self.fingerprints(sources, self.serving, &expected).await?;
+            let new = self.fingerprints(targets, &shadow, rows).await?;
+            let keys = old.keys().chain(new.keys());
+            let differing = keys.filter(|key| old.get(*key) != new.get(*key));
+            out.extend(differing.map(|key| (self.table_index, key.clone())));
         }
-        let old = fingerprints(conns, table, sources, serving, &expected).await?;
-        let new = fingerprints(conns, table, targets, &next, rows).await?;
-        let keys = old.keys().chain(new.keys());
-        let differing = keys.filter(|key| old.get(*key) != new.get(*key));
-        out.extend(differing.map(|key| (table_index, key.clone())));
+        Ok(out)
     }
-    Ok(out)
+
+    /// Returns those of a few rows, given as a condition, that differ.
+    pub(crate) async fn mismatches(
+        &mut self,
+        rows: &str,
+    ) -> Result<BTreeSet<Mismatch>, ReshardError> {
+        let checksums = self.checksums(rows).await?;
+        self.list(rows, &checksums).await
+    }
+
+    /// Returns those of any number of rows, each given as a condition, that differ.
+    pub(crate) async fn recheck(
+        &mut self,
+        rows: &[&str],
+    ) -> Result<BTreeSet<Mismatch>, ReshardError> {
+        let mut out = BTreeSet::new();
+        for some in rows.chunks(NAMED_MAX) {
+            out.extend(self.mismatches(&some.join(" OR ")).await?);
+        }
+        Ok(out)
+    }
 }
 
 /// Returns the mismatches that still differ. `serving` gives the current name of a serving table.
@@ -160,11 +222,14 @@ pub(crate) async fn recheck(
             .filter(|d| d.0 == n)
             .map(|d| &*d.1)
             .collect();
-        for some in rows.chunks(NAMED_MAX) {
-            let copy = serving(table);
-            let rows = some.join(" OR ");
-            out.extend(find_mismatches(conns, n, table, &table.sources, &copy, &rows).await?);
-        }
+        let mut diff = RowDiff {
+            conns,
+            table_index: n,
+            table,
+            sources: &table.sources,
+            serving: &serving(table),
+        };
+        out.extend(diff.recheck(&rows).await?);
     }
     Ok(out)
 }

@@ -4,8 +4,8 @@
 use crate::ReshardError;
 use crate::catch_up::change_queue::{ChangeQueue, TableChange};
 use crate::catch_up::statement_events;
+use crate::model::changed_rows::ChangedRows;
 use crate::model::moving_table::MovingTable;
-use crate::model::primary_key::ChangedRows;
 use crate::server::settings;
 use catalog::ShardId;
 use shard::{BinlogPosition, BinlogStream, GtidSet, ResumePoint, ServerConn};

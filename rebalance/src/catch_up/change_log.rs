@@ -3,8 +3,8 @@
 
 use crate::ReshardError;
 use crate::catch_up::change_queue::ChangeQueue;
+use crate::model::changed_rows::ChangedRows;
 use crate::model::moving_table::MovingTable;
-use crate::model::primary_key::ChangedRows;
 use catalog::{Capability, JobId, ShardId, TableId, TableName};
 use meta_client::clock::now_ms;
 use shard::{EngineCommand, ResumePoint, ServerConn};

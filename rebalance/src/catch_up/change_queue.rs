@@ -1,7 +1,7 @@
 //! The keys of a shard's changed rows, on their way from its reader to its copy stream.
 
 use crate::ReshardError;
-use crate::model::primary_key::ChangedRows;
+use crate::model::changed_rows::ChangedRows;
 use shard::{BinlogPosition, ResumePoint};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet};

@@ -1,7 +1,6 @@
 //! Reverts an aborted cutover on the shards: table names, foreign keys and triggers, or moved rows.
 
 use crate::ReshardError;
-use crate::backfill::checkpoint::commit_probe;
 use crate::cutover::fenced_rename::FencedRename;
 use crate::cutover::operations::{has_foreign_keys, row_move_cutover};
 use crate::ddl::views::{refresh_views, set_definitions};
@@ -11,6 +10,7 @@ use crate::model::moving_table::MovingTable;
 use crate::server::connections::{Role, Servers};
 use crate::state_machine::{CutoverName, CutoverRole, ExistingNames, revert_renames};
 use crate::stored_objects::events;
+use bulk::commit_probe;
 use catalog::reshard::ReshardMethod;
 use catalog::{ShardId, TableName};
 use futures_util::future::join_all;

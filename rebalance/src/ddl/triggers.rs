@@ -8,6 +8,7 @@ use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
 use catalog::definition::Trigger;
 use catalog::{Catalog, ShardId, TableName};
+use schema::side_effects::check_trigger;
 use schema::trigger::{definer_of, names, sync_triggers};
 use shard::ServerConn;
 use shard::account::{Definer, ManagementConn};
@@ -123,6 +124,17 @@ pub(crate) fn used_by(catalog: &Catalog, name: &TableName) -> Option<String> {
         "the trigger {} of {table} uses {name} on the same server: drop it first",
         trigger.name
     ))
+}
+
+/// Describes a trigger of another table that would no longer find the rows of this one on its shard. `later`
+/// is the catalog after the cutover.
+pub(crate) fn parted_from(later: &Catalog, name: &TableName) -> Option<String> {
+    later.triggers_using(name).find_map(|(owner, trigger)| {
+        let table = later.tables.get(owner)?;
+        let why =
+            check_trigger(later, owner, &table.placement, &table.definition, trigger).err()?;
+        Some(format!("{owner}: {why}"))
+    })
 }
 
 /// Creates the accounts of the triggers' definers on the target shards.

@@ -9,57 +9,22 @@
 
 use super::error::IndexError;
 use super::key_access::{KeyAccess, LOCKED_VALUES_MAX, RowEntry};
-use super::key_reader::{BATCH_VALUES, Bound, CHUNK_ROWS, shared_lock};
+use super::key_reader::{BATCH_VALUES, CHUNK_ROWS, shared_lock};
 use crate::ReshardError;
-use crate::backfill::load_throttle::Throttle;
-use crate::server::connections::{Role, Servers};
-use catalog::reshard::ReshardLimits;
-use catalog::{Catalog, ShardId, Table};
+use crate::server::connections::Servers;
+use bulk::{
+    BulkEngine, BulkPass, ChunkRecovery, ChunkSize, ChunkWorker, KeyBound, PartId, ProcessedChunk,
+};
+use catalog::{Catalog, JobId, ShardId, Table};
 use router::plan::global_keys::{GlobalKeys, KeyTuple, RowValues, TrackedKey};
 use shard::ServerConn;
 use std::sync::Arc;
-use std::time::Duration;
-use supervisor::Backoff;
-use tokio::time::Instant;
-
-/// How long the build may make no progress because of row locks or throttling, before it fails.
-const STALL_TIMEOUT: Duration = Duration::from_secs(120);
-const THROTTLE_POLL: Duration = Duration::from_millis(100);
 
 /// The backfill of the `Building` indexes of one table.
 pub(super) struct IndexBuild {
     pub keys: Vec<KeyAccess>,
-    pub pace: BuildPace,
-    has_waited_for_older_commits: bool,
-}
-
-/// Holds a build back while its servers are busy.
-pub(super) struct BuildPace {
-    servers: Servers,
-    table: Arc<Table>,
-    throttle: Throttle,
-}
-
-impl BuildPace {
-    /// Waits while a server is overloaded, a replica lags, or the table is being cut over.
-    pub(super) async fn wait(&mut self) -> Result<(), IndexError> {
-        let mut retries = Backoff::fixed(THROTTLE_POLL).within(STALL_TIMEOUT);
-        loop {
-            self.throttle.refresh(&ReshardLimits::default()).await;
-            let catalog = self.servers.catalog();
-            let mut cutovers = catalog.reshards.values().filter(|r| r.phase.is_buffering());
-            let is_cutting_over = cutovers.any(|r| r.moves(&self.table.name));
-            let cutover = is_cutting_over.then_some("a cutover is in progress");
-            let Some(why) = self.throttle.busy.as_deref().or(cutover) else {
-                return Ok(());
-            };
-            if !retries.wait().await {
-                return Err(
-                    ReshardError::new(format!("the index build is throttled: {why}")).into(),
-                );
-            }
-        }
-    }
+    pub engine: BulkEngine,
+    pub job: JobId,
 }
 
 /// The outcome of one attempt to index a chunk.
@@ -82,6 +47,7 @@ impl IndexBuild {
         servers: &Servers,
         catalog: &Catalog,
         table: &Arc<Table>,
+        job: JobId,
     ) -> Result<Self, IndexError> {
         if let Some(name) = table
             .index_tables()
@@ -98,128 +64,146 @@ impl IndexBuild {
                 keys.push(KeyAccess::new(servers, &all, key.clone())?);
             }
         }
-        let pace = BuildPace {
-            servers: servers.clone(),
-            table: table.clone(),
-            throttle: Throttle::new(servers.clone(), catalog.shard_ids()),
-        };
-        Ok(Self {
-            keys,
-            pace,
-            has_waited_for_older_commits: false,
-        })
+        let engine = BulkEngine::start(servers.cluster_shards(), catalog.shard_ids())
+            .reporting_to(Some(job));
+        Ok(Self { keys, engine, job })
     }
 
-    /// Indexes the rows of one shard. Calls `report` after each chunk, with the entries checked so far.
-    pub(super) async fn fill_from(
-        &mut self,
-        source: ShardId,
-        mut report: impl AsyncFnMut(u64) -> Result<(), IndexError>,
-    ) -> Result<(), IndexError> {
-        let mut conn = self.pace.servers.open(source, Role::Read(source)).await?;
-        conn.run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-            .await?;
-        let mut indexed = 0;
-        for key in &mut self.keys {
+    /// Indexes the rows of these shards.
+    pub(super) async fn fill_from(&mut self, sources: &[ShardId]) -> Result<(), IndexError> {
+        if let Some(key) = self.keys.first_mut() {
             // Their undo could restore a duplicate, which writers did not look for.
-            if !std::mem::replace(&mut self.has_waited_for_older_commits, true) {
-                key.wait_for_provisional_commits().await?;
-            }
-            // Higher values come from writers that add their own entries.
-            let Some(last) = key.rows.last_value(&mut conn).await? else {
+            key.wait_for_provisional_commits().await?;
+            key.conns.clear();
+        }
+        for key in &self.keys {
+            let Some(index) = key.rows.key.index() else {
                 continue;
             };
-            let mut scan = KeyScan {
-                key,
-                source,
-                low: None,
-                last,
-                chunk_rows: CHUNK_ROWS,
-            };
-            while scan.low.as_ref() != Some(&scan.last) {
-                self.pace.wait().await?;
-                indexed += scan.advance(&mut conn).await? as u64;
-                report(indexed).await?;
+            let mut parts = Vec::new();
+            for source in sources {
+                let worker = IndexFill {
+                    key: key.duplicate()?,
+                    source: *source,
+                    conn: None,
+                    last: None,
+                };
+                let id = PartId::of(BulkPass::IndexBuild, index.id);
+                parts.push((key.rows.part(id, *source, Some(self.job)), worker));
             }
-            key.conns.clear();
+            match self.engine.run(&mut parts).await {
+                Err(error) if error.is_lock_conflict() => {
+                    let table = &key.rows.keys.table.name;
+                    let text = format!(
+                        "timed out waiting for a transaction that has locked rows of {table}: {error}"
+                    );
+                    return Err(ReshardError::new(text).into());
+                }
+                done => done?,
+            };
         }
         Ok(())
     }
 }
 
-/// The position of the backfill of one index in the rows of one shard.
-struct KeyScan<'k> {
-    key: &'k mut KeyAccess,
+/// The backfill of one index from the rows of one shard.
+struct IndexFill {
+    key: KeyAccess,
     source: ShardId,
-    /// The rows up to this value have their entries.
-    low: Option<Bound>,
-    last: Bound,
-    chunk_rows: u32,
+    /// The connection that locks the rows.
+    conn: Option<ServerConn>,
+    /// The highest value to index. Higher ones come from writers that add their own entries.
+    last: Option<KeyBound>,
 }
 
-impl KeyScan<'_> {
-    /// Indexes the next chunk, and returns its row count.
-    async fn advance(&mut self, conn: &mut ServerConn) -> Result<usize, IndexError> {
-        let until = Instant::now() + STALL_TIMEOUT;
-        while Instant::now() < until {
-            match self.attempt(conn).await {
-                Ok(Some(rows)) => {
-                    self.chunk_rows = CHUNK_ROWS.min(self.chunk_rows * 2);
-                    return Ok(rows);
-                }
-                Err(error) if !error.is_lock_conflict() => return Err(error),
-                Ok(None) | Err(_) => self.chunk_rows = self.chunk_rows.div_ceil(2),
-            }
-        }
-        let table = &self.key.rows.keys.table.name;
-        let shard = &conn.shard;
-        let text = format!(
-            "timed out waiting for a transaction that has locked rows of {table} on {shard}"
-        );
-        Err(ReshardError::new(text).into())
+impl ChunkWorker for IndexFill {
+    type Error = IndexError;
+    const ROWS_MAX: u32 = CHUNK_ROWS;
+
+    async fn process(
+        &mut self,
+        low: Option<&KeyBound>,
+        size: &mut ChunkSize,
+    ) -> Result<ProcessedChunk, IndexError> {
+        let mut conn = self.take_conn().await?;
+        let chunk = self.index_chunk(&mut conn, low, size).await;
+        self.conn = Some(conn);
+        chunk
     }
 
-    /// Returns `None` if a row was moving between shards.
-    async fn attempt(&mut self, conn: &mut ServerConn) -> Result<Option<usize>, IndexError> {
-        let rows = &self.key.rows;
-        let low = self.low.as_ref();
-        let rest = rows.range(low, Some(&self.last));
-        let high = rows.chunk_end(conn, &rest, self.chunk_rows).await?;
-        let high = high.unwrap_or_else(|| self.last.clone());
-        let range = rows.range(low, Some(&high));
-        conn.run("BEGIN").await?;
-        let outcome = self.index_range(conn, &range).await;
-        // Entries count only if the locks were held until now.
-        let released = conn.run("ROLLBACK").await;
-        match (outcome?, released?) {
-            (ChunkOutcome::Indexed(rows), _) => {
-                self.low = Some(high);
-                Ok(Some(rows))
-            }
-            (ChunkOutcome::Suspects(mut values), _) => {
-                values.truncate(LOCKED_VALUES_MAX);
-                match self
-                    .key
-                    .confirm(&values, |found| found.rows > 1)
-                    .await?
-                    .first()
-                {
-                    Some((value, _)) => Err(IndexError::Duplicate {
-                        value: self.key.show(value),
-                        key: self.key.rows.key.name.clone(),
-                    }),
-                    None => Ok(None),
-                }
-            }
+    async fn checkpoint_conn(&mut self) -> Result<&mut ServerConn, IndexError> {
+        let conn = self.take_conn().await?;
+        Ok(self.conn.insert(conn))
+    }
+
+    fn recover(&mut self, error: &IndexError) -> ChunkRecovery {
+        self.conn.take_if(|_| !error.is_lock_conflict());
+        self.key.recover(error)
+    }
+
+    fn is_held(&self) -> bool {
+        self.key.is_cutting_over()
+    }
+}
+
+impl IndexFill {
+    async fn take_conn(&mut self) -> Result<ServerConn, IndexError> {
+        if let Some(conn) = self.conn.take() {
+            return Ok(conn);
         }
+        let mut conn = self.key.connect(self.source).await?;
+        conn.run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+            .await?;
+        Ok(conn)
+    }
+
+    async fn index_chunk(
+        &mut self,
+        conn: &mut ServerConn,
+        low: Option<&KeyBound>,
+        size: &mut ChunkSize,
+    ) -> Result<ProcessedChunk, IndexError> {
+        if self.last.is_none() {
+            self.last = self.key.rows.last_value(conn).await?;
+        }
+        let Some(last) = &self.last else {
+            return Ok(ProcessedChunk { end: None, rows: 0 });
+        };
+        let scan = self.key.rows.scan();
+        let end = scan.chunk_end(conn, low, Some(last), size).await?;
+        let range = scan.condition(low, end.as_ref().or(Some(last)));
+        let end = end.filter(|end| end != last);
+        conn.run("BEGIN").await?;
+        let outcome = self.index_range(conn, &range, *size).await;
+        // Entries count only if the locks were held until now.
+        conn.run("ROLLBACK").await?;
+        let mut values = match outcome? {
+            ChunkOutcome::Indexed(rows) => {
+                return Ok(ProcessedChunk {
+                    end,
+                    rows: rows as u64,
+                });
+            }
+            ChunkOutcome::Suspects(values) => values,
+        };
+        values.truncate(LOCKED_VALUES_MAX);
+        let duplicates = self.key.confirm(&values, |found| found.rows > 1).await?;
+        Err(match duplicates.first() {
+            Some((value, _)) => IndexError::Duplicate {
+                value: self.key.show(value),
+                key: self.key.rows.key.name.clone(),
+            },
+            None => ReshardError::in_use("a row is moving between shards".to_string()).into(),
+        })
     }
 
     async fn index_range(
         &mut self,
         conn: &mut ServerConn,
         range: &str,
+        size: ChunkSize,
     ) -> Result<ChunkOutcome, IndexError> {
-        let wait = if self.chunk_rows == 1 { "" } else { " NOWAIT" };
+        let wait = if size.rows() == 1 { "" } else { " NOWAIT" };
         let lock = format!("{}{wait}", shared_lock(conn));
         let rows = self.key.rows.read(conn, range, &lock).await?;
         let restorable = self.key.rows.read_before_images(conn, range).await?;

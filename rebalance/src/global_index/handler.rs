@@ -28,20 +28,20 @@ use txn::undo::setup::{UndoSetup, disable_undo_log, has_undo_tables};
 const RUNNING_MAX: usize = 4;
 /// How long one attempt waits for statements that are older than the indexes.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often progress is recorded. Each record is a new catalog epoch.
-const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The job handler for index jobs.
+#[derive(Clone)]
 pub struct IndexJobHandler {
     servers: Servers,
     peers: Peers,
-    running: Semaphore,
+    running: Arc<Semaphore>,
 }
 
 impl JobHandler for IndexJobHandler {
     fn run(&self, lease: JobLease) -> LocalBoxFuture<'_, ()> {
         let attempt = async move |job| {
-            let done = self.attempt(lease, job).await;
+            let handler = self.clone();
+            let done = bulk::thread::run(async move || handler.attempt(lease, job).await).await;
             done.map_err(|error| JobError::Transient(error.to_string()))
         };
         Box::pin(jobs::run_with_retries(&*self.servers.meta, lease, attempt))
@@ -54,7 +54,7 @@ impl IndexJobHandler {
         Self {
             servers: Servers::without_job(meta, shards),
             peers,
-            running: Semaphore::new(RUNNING_MAX),
+            running: Arc::new(Semaphore::new(RUNNING_MAX)),
         }
     }
 
@@ -115,39 +115,40 @@ impl IndexJobHandler {
         let directory = self.servers.shards.clone();
         let sources = Vec::from_iter(job.shards.iter().map(|(shard, _)| *shard));
         fence_deregistered_proxies(meta, directory, &sources).await?;
-        let mut build = IndexBuild::new(&self.servers, &catalog, table_in(&catalog, name)?)?;
+        let mut build =
+            IndexBuild::new(&self.servers, &catalog, table_in(&catalog, name)?, lease.id)?;
         let left = job.shards.iter().filter(|(_, p)| *p != ShardProgress::Done);
         let left: Vec<ShardId> = left.map(|(shard, _)| *shard).collect();
-        if job.task == IndexTask::Rebuild && left.len() == job.shards.len() {
-            for key in &mut build.keys {
-                stale_entries::remove(key, &mut build.pace, async || self.check_owner(lease).await)
-                    .await?;
+        let is_new = job.shards.iter().all(|(_, p)| *p == ShardProgress::Pending);
+        if job.task == IndexTask::Rebuild && is_new {
+            for key in &build.keys {
+                let check_owner = async || self.check_owner(lease).await;
+                stale_entries::remove(&build.engine, key, lease.id, check_owner).await?;
             }
         }
-        for shard in left {
-            let record = async |progress| {
-                let job = lease.id;
-                self.propose(
-                    lease,
-                    Command::Progress {
-                        job,
-                        shard,
-                        progress,
-                    },
-                )
-                .await
+        if is_new {
+            // From here on no entry may be removed: the backfill does not go back to restore it.
+            let last = "writing entries".to_string();
+            self.record(lease, &left, ShardProgress::Sent { last, before: None })
+                .await?;
+        }
+        build.fill_from(&left).await?;
+        self.record(lease, &left, ShardProgress::Done).await
+    }
+
+    async fn record(
+        &self,
+        lease: JobLease,
+        shards: &[ShardId],
+        progress: ShardProgress,
+    ) -> Result<(), IndexError> {
+        for shard in shards {
+            let command = Command::Progress {
+                job: lease.id,
+                shard: *shard,
+                progress: progress.clone(),
             };
-            let mut reported_at = Instant::now();
-            let report = async |entries: u64| {
-                if reported_at.elapsed() > REPORT_INTERVAL {
-                    let last = format!("{entries} entries written");
-                    record(ShardProgress::Sent { last, before: None }).await?;
-                    reported_at = Instant::now();
-                }
-                Ok::<(), IndexError>(())
-            };
-            build.fill_from(shard, report).await?;
-            record(ShardProgress::Done).await?;
+            self.propose(lease, command).await?;
         }
         Ok(())
     }

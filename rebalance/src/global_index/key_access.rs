@@ -5,10 +5,12 @@ use super::key_reader::KeyReader;
 use crate::ReshardError;
 use crate::model::row_placement::RowPlacer;
 use crate::server::connections::{Role, Servers, ShardConns};
+use bulk::ChunkRecovery;
 use catalog::ShardId;
 use router::Refusal;
 use router::bind::args::collation_weights::TextKeyCache;
 use router::plan::global_keys::{GlobalKeys, KeyTuple, OwnerHint, RowValues, TrackedKey};
+use shard::ServerConn;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +20,8 @@ use supervisor::Backoff;
 pub(super) const LOCKED_VALUES_MAX: usize = 100;
 /// How often the collation weights of one batch are fetched: an entry has a value and an owner.
 const WEIGHT_ROUNDS: u32 = 3;
+/// How long a locked row may hold up a pass before it fails.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long to wait for the outcome of provisional commits.
 const PROVISIONAL_TIMEOUT: Duration = Duration::from_secs(60);
 const PROVISIONAL_POLL: Duration = Duration::from_millis(50);
@@ -37,6 +41,7 @@ pub(super) struct KeyAccess {
     pub rows: KeyReader,
     pub entries: Option<KeyReader>,
     pub conns: ShardConns,
+    servers: Servers,
     placer: RowPlacer,
 }
 
@@ -51,8 +56,38 @@ impl KeyAccess {
             entries: rows.of_entries()?,
             rows,
             conns: ShardConns::new(servers.clone(), Role::Verify),
+            servers: servers.clone(),
             placer: RowPlacer::default(),
         })
+    }
+
+    /// Returns an access to the same key, with connections of its own.
+    pub(super) fn duplicate(&self) -> Result<Self, IndexError> {
+        Self::new(&self.servers, &self.rows.keys, self.rows.key.clone())
+    }
+
+    /// Opens a further connection.
+    pub(super) async fn connect(&self, shard: ShardId) -> Result<ServerConn, IndexError> {
+        Ok(self.servers.open(shard, Role::Read(shard)).await?)
+    }
+
+    /// True while statements on the table are buffered, so that row locks would delay its cutover.
+    pub(super) fn is_cutting_over(&self) -> bool {
+        let catalog = self.servers.catalog();
+        let mut cutovers = catalog.reshards.values().filter(|r| r.phase.is_buffering());
+        cutovers.any(|r| r.moves(&self.rows.keys.table.name))
+    }
+
+    /// Closes the connections unless rows were only locked, and tells the engine how to go on.
+    pub(super) fn recover(&mut self, error: &IndexError) -> ChunkRecovery {
+        if error.is_lock_conflict() {
+            return ChunkRecovery::Shrink(LOCK_TIMEOUT);
+        }
+        self.conns.clear();
+        match error {
+            IndexError::Transient(error) if !error.is_refusal() => ChunkRecovery::Repeat,
+            _ => ChunkRecovery::Fail,
+        }
     }
 
     /// Formats a value as in a duplicate entry error.

@@ -1,9 +1,10 @@
 //! Reads the values of one unique key from a base table or from an index table, by range or by value.
 
 use super::error::IndexError;
-use crate::model::primary_key::{Literal, PrimaryKey};
+use bulk::primary_key::PrimaryKey;
+use bulk::{BulkPart, ChunkSize, KeyBound, PartId, ProcessedChunk, TableScan};
 use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
-use catalog::{Capability, Placement, ShardId};
+use catalog::{Capability, JobId, Placement, ShardId};
 use errors::number::ER_NO_SUCH_TABLE;
 use router::plan::global_keys::{
     GlobalKeys, KeyReadLock, KeyTuple, RowValues, TrackedKey, ordinals,
@@ -18,9 +19,6 @@ use txn::undo::before_images;
 pub(super) const CHUNK_ROWS: u32 = 2_000;
 /// Values per statement. MariaDB turns longer IN lists into subqueries.
 pub(super) const BATCH_VALUES: usize = 500;
-
-/// A position in the order of [`GlobalKeys::scan_key`].
-pub(super) type Bound = Vec<Literal>;
 
 /// Reads one unique key of one table.
 pub(super) struct KeyReader {
@@ -127,48 +125,55 @@ impl KeyReader {
         format!("{table} FORCE INDEX ({index})")
     }
 
-    /// Builds the condition for the values above `low`, up to and including `high`.
-    pub(super) fn range(&self, low: Option<&Bound>, high: Option<&Bound>) -> String {
-        let between = self
-            .order
-            .between(low.map(|b| &b[..]), high.map(|b| &b[..]));
-        let parts = self.names().map(|name| format!("{name} IS NOT NULL"));
-        Vec::from_iter(parts.chain([between])).join(" AND ")
+    /// Returns the rows that have a value of the key.
+    pub(super) fn scan(&self) -> TableScan {
+        let has_value = self.names().map(|name| format!("{name} IS NOT NULL"));
+        TableScan {
+            from: self.source(),
+            key: self.order.clone(),
+            filter: Some(Vec::from_iter(has_value).join(" AND ")),
+            large_bytes: None,
+        }
     }
 
-    async fn bound(&self, conn: &mut ServerConn, rest: &str) -> Result<Option<Bound>, ShardError> {
+    async fn bound(
+        &self,
+        conn: &mut ServerConn,
+        rest: &str,
+    ) -> Result<Option<KeyBound>, ShardError> {
         let sql = format!("SELECT {} FROM {rest}", self.order.select_list());
         let rows = conn.run(&sql).await?.text_rows();
         let rows = rows.map_err(|e| conn.broken(e))?;
         Ok(rows.first().map(|row| self.order.literals(row)))
     }
 
-    /// Returns the position of the `rows`th value in a range; `None` if the range has fewer.
-    pub(super) async fn chunk_end(
-        &self,
-        conn: &mut ServerConn,
-        range: &str,
-        rows: u32,
-    ) -> Result<Option<Bound>, ShardError> {
-        let source = self.source();
-        let order = self.order.order();
-        let rest = format!(
-            "{source} WHERE {range} ORDER BY {order} LIMIT {}, 1",
-            rows - 1
-        );
-        self.bound(conn, &rest).await
-    }
-
-    /// Reads the chunk after `low` without locks. Returns its rows, and its end unless it is the last one.
+    /// Reads the chunk after `low` without locks.
     pub(super) async fn read_chunk(
         &self,
         conn: &mut ServerConn,
-        low: Option<&Bound>,
-        rows: u32,
-    ) -> Result<(Vec<RowValues>, Option<Bound>), IndexError> {
-        let high = self.chunk_end(conn, &self.range(low, None), rows).await?;
-        let rows = self.read(conn, &self.range(low, high.as_ref()), "").await?;
-        Ok((rows, high))
+        low: Option<&KeyBound>,
+        size: &mut ChunkSize,
+    ) -> Result<(Vec<RowValues>, ProcessedChunk), IndexError> {
+        let scan = self.scan();
+        let end = scan.chunk_end(conn, low, None, size).await?;
+        let rows = self
+            .read(conn, &scan.condition(low, end.as_ref()), "")
+            .await?;
+        let chunk = ProcessedChunk {
+            end,
+            rows: rows.len() as u64,
+        };
+        Ok((rows, chunk))
+    }
+
+    /// Returns the part of a pass that reads the table on one shard.
+    pub(super) fn part(&self, id: PartId, shard: ShardId, job: Option<JobId>) -> BulkPart {
+        BulkPart {
+            id,
+            shard,
+            job,
+            sized_like: Some(self.keys.table.name.clone()),
+        }
     }
 
     /// Returns the highest value that the table has, or will have when its open and undecided transactions
@@ -176,10 +181,10 @@ impl KeyReader {
     pub(super) async fn last_value(
         &self,
         conn: &mut ServerConn,
-    ) -> Result<Option<Bound>, ShardError> {
+    ) -> Result<Option<KeyBound>, ShardError> {
         let order = Vec::from_iter(self.names().map(|name| name + " DESC")).join(", ");
-        let above = |source: &str, last: &Option<Bound>| {
-            let range = self.range(last.as_ref(), None);
+        let above = |source: &str, last: &Option<KeyBound>| {
+            let range = self.scan().condition(last.as_ref(), None);
             format!("{source} WHERE {range} ORDER BY {order} LIMIT 1")
         };
         let name = &self.keys.table.name;

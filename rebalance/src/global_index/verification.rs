@@ -5,14 +5,18 @@
 use super::error::IndexError;
 use super::key_access::{KeyAccess, LOCKED_VALUES_MAX, Presence};
 use super::key_reader::CHUNK_ROWS;
-use super::stale_entries::EntryScan;
+use super::stale_entries;
 use crate::ReshardError;
 use crate::server::connections::Servers;
+use bulk::{
+    BulkEngine, BulkPass, ChunkRecovery, ChunkSize, ChunkWorker, KeyBound, PartId, ProcessedChunk,
+};
 use catalog::global_index::Uniqueness;
-use catalog::{Catalog, ShardId, Table};
+use catalog::{Catalog, JobId, ShardId, Table};
 use meta_client::MetaService;
 use router::plan::global_keys::{GlobalKeys, KeyEnforcement, KeyTuple, RowValues};
-use shard::ShardDirectory;
+use shard::{ServerConn, ShardDirectory};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -28,6 +32,17 @@ pub enum VerifyScope {
     Sample,
     /// All rows and all entries.
     Full,
+    /// Like `Full`, with the checkpoints and the progress report of this job.
+    FullInJob(JobId),
+}
+
+impl VerifyScope {
+    fn job(self) -> Option<JobId> {
+        match self {
+            Self::FullInJob(job) => Some(job),
+            Self::Sample | Self::Full => None,
+        }
+    }
 }
 
 /// The result of verifying one unique key. Values are formatted as in a duplicate entry error.
@@ -41,10 +56,20 @@ pub struct KeyReport {
     pub duplicates: BTreeSet<String>,
     /// Values that have a row, but no entry in a public index.
     pub missing_entries: BTreeSet<String>,
-    /// The number of entries without a row, which are harmless. Counted only by [`VerifyScope::Full`].
+    /// The number of entries without a row, which are harmless. Not counted in a sample.
     pub stale_entries: u64,
     /// True if some values in the scope were skipped: they stayed locked, or too many were wrong.
     pub is_partial: bool,
+}
+
+impl KeyReport {
+    fn problems(&self) -> usize {
+        self.duplicates.len() + self.missing_entries.len()
+    }
+
+    fn is_full(&self) -> bool {
+        self.problems() >= PROBLEMS_MAX
+    }
 }
 
 /// Verifies the keys of `table` that lack its sharding key, trusted ones included. The table need not be in
@@ -57,6 +82,20 @@ pub async fn verify(
     scope: VerifyScope,
 ) -> Result<Vec<KeyReport>, IndexError> {
     let servers = Servers::without_job(meta, shards);
+    if scope == VerifyScope::Sample {
+        return verify_keys(&servers, catalog, table, scope).await;
+    }
+    let catalog = catalog.clone();
+    let table = table.clone();
+    bulk::thread::run(async move || verify_keys(&servers, &catalog, &table, scope).await).await
+}
+
+async fn verify_keys(
+    servers: &Servers,
+    catalog: &Catalog,
+    table: &Arc<Table>,
+    scope: VerifyScope,
+) -> Result<Vec<KeyReport>, IndexError> {
     let mut untrusted = Table::clone(table);
     Arc::make_mut(&mut untrusted.options).trusted_unique.clear();
     // The values of a trusted key may be of a kind that cannot be compared.
@@ -65,21 +104,22 @@ pub async fn verify(
         return Ok(Vec::new());
     };
     let mut reports = Vec::new();
-    for mut key in keys.global().cloned() {
+    let engine =
+        BulkEngine::start(servers.cluster_shards(), catalog.shard_ids()).reporting_to(scope.job());
+    for (number, mut key) in (0..).zip(keys.global().cloned()) {
         let mut declared = table.definition.unique_keys.iter();
         let is_trusted =
             declared.any(|k| k.name == key.name && table.uniqueness(k) == Uniqueness::Trusted);
         if is_trusted || !key.has_all_entries() {
             key.enforcement = KeyEnforcement::Scan;
         }
-        let report = KeyReport {
-            key: key.name.clone(),
-            ..KeyReport::default()
+        let id = PartId {
+            pass: BulkPass::KeyCheck,
+            table: table.id,
+            number,
         };
-        let key = KeyAccess::new(&servers, &keys, key)?;
-        let mut check = KeyCheck { key, report };
-        check.run(scope).await?;
-        reports.push(check.report);
+        let key = KeyAccess::new(servers, &keys, key)?;
+        reports.push(check_key(&engine, key, id, scope).await?);
     }
     let now = servers.catalog();
     let mut read = table.index_tables().chain([table.name.clone()]);
@@ -96,48 +136,104 @@ pub async fn verify(
     Ok(reports)
 }
 
-/// The verification of one key.
-struct KeyCheck {
+/// Verifies the rows of one key on all shards.
+async fn check_key(
+    engine: &BulkEngine,
     key: KeyAccess,
-    report: KeyReport,
-}
-
-impl KeyCheck {
-    async fn run(&mut self, scope: VerifyScope) -> Result<(), IndexError> {
-        let is_full = scope == VerifyScope::Full;
-        let chunk_rows = if is_full { CHUNK_ROWS } else { SAMPLE_ROWS };
-        for shard in self.key.rows.shards() {
-            let mut low = None;
-            loop {
-                let conn = self.key.conns.on(shard).await?;
-                let (rows, high) = self
-                    .key
-                    .rows
-                    .read_chunk(conn, low.as_ref(), chunk_rows)
-                    .await?;
-                self.report.rows += rows.len() as u64;
-                for some in self.suspects(shard, &rows).await?.chunks(LOCKED_VALUES_MAX) {
-                    if self.report.duplicates.len() + self.report.missing_entries.len()
-                        >= PROBLEMS_MAX
-                    {
-                        self.report.is_partial = true;
-                        return Ok(());
-                    }
-                    self.confirm(some).await?;
-                }
-                low = high.filter(|_| is_full);
-                if low.is_none() {
-                    break;
-                }
-            }
+    id: PartId,
+    scope: VerifyScope,
+) -> Result<KeyReport, IndexError> {
+    let report = RefCell::new(KeyReport {
+        key: key.rows.key.name.clone(),
+        ..KeyReport::default()
+    });
+    let mut rows = 0;
+    if scope == VerifyScope::Sample {
+        let shards = key.rows.shards();
+        let mut check = KeyCheck {
+            key,
+            shard: ShardId(0),
+            report: &report,
+        };
+        for shard in shards {
+            check.shard = shard;
+            rows += check
+                .process(None, &mut ChunkSize::new(SAMPLE_ROWS))
+                .await?
+                .rows;
         }
-        if is_full {
-            self.count_stale_entries().await
-        } else {
-            Ok(())
+    } else {
+        let mut parts = Vec::new();
+        for shard in key.rows.shards() {
+            let check = KeyCheck {
+                key: key.duplicate()?,
+                shard,
+                report: &report,
+            };
+            parts.push((key.rows.part(id, shard, scope.job()), check));
+        }
+        rows = engine.run(&mut parts).await?;
+        drop(parts);
+        if !report.borrow().is_full() {
+            let (count, is_partial) = stale_entries::count(engine, &key).await?;
+            report.borrow_mut().stale_entries = count;
+            report.borrow_mut().is_partial |= is_partial;
         }
     }
+    Ok(KeyReport {
+        rows,
+        ..report.into_inner()
+    })
+}
 
+/// The verification of one key on one shard.
+struct KeyCheck<'c> {
+    key: KeyAccess,
+    shard: ShardId,
+    report: &'c RefCell<KeyReport>,
+}
+
+impl ChunkWorker for KeyCheck<'_> {
+    type Error = IndexError;
+    const ROWS_MAX: u32 = CHUNK_ROWS;
+
+    async fn process(
+        &mut self,
+        low: Option<&KeyBound>,
+        size: &mut ChunkSize,
+    ) -> Result<ProcessedChunk, IndexError> {
+        let conn = self.key.conns.on(self.shard).await?;
+        let (rows, chunk) = self.key.rows.read_chunk(conn, low, size).await?;
+        for some in self
+            .suspects(self.shard, &rows)
+            .await?
+            .chunks(LOCKED_VALUES_MAX)
+        {
+            if self.report.borrow().is_full() {
+                self.report.borrow_mut().is_partial = true;
+                return Ok(ProcessedChunk { end: None, ..chunk });
+            }
+            self.confirm(some).await?;
+        }
+        Ok(chunk)
+    }
+
+    async fn checkpoint_conn(&mut self) -> Result<&mut ServerConn, IndexError> {
+        Ok(self.key.conns.on(self.shard).await?)
+    }
+
+    fn recover(&mut self, error: &IndexError) -> ChunkRecovery {
+        self.key.recover(error)
+    }
+
+    /// Only sound rows are skipped.
+    fn findings(&self) -> Option<Vec<String>> {
+        let report = self.report.borrow();
+        (report.problems() == 0 && !report.is_partial).then(Vec::new)
+    }
+}
+
+impl KeyCheck<'_> {
     /// Returns the values of these rows of `source` that seem to be duplicates or to have no entry.
     async fn suspects(
         &mut self,
@@ -167,40 +263,19 @@ impl KeyCheck {
         let needs_entry = self.key.entries.is_some();
         let is_wrong = |found: Presence| found.rows > usize::from(found.has_entry || !needs_entry);
         let wrong = self.key.confirm(values, is_wrong).await;
-        for (value, found) in self.unless_locked(wrong)? {
+        let mut report = self.report.borrow_mut();
+        if wrong.as_ref().is_err_and(IndexError::is_lock_conflict) {
+            report.is_partial = true;
+            return Ok(());
+        }
+        for (value, found) in wrong? {
             let list = if found.rows > 1 {
-                &mut self.report.duplicates
+                &mut report.duplicates
             } else {
-                &mut self.report.missing_entries
+                &mut report.missing_entries
             };
             list.insert(self.key.show(&value));
         }
         Ok(())
-    }
-
-    async fn count_stale_entries(&mut self) -> Result<(), IndexError> {
-        let mut scan = EntryScan::new(&self.key);
-        while let Some((_, values)) = scan.next(&mut self.key).await? {
-            for some in values.chunks(LOCKED_VALUES_MAX) {
-                let observed = self.key.observe(some).await;
-                let observed = self.unless_locked(observed)?;
-                let stale = observed
-                    .iter()
-                    .filter(|found| found.has_entry && found.rows == 0);
-                self.report.stale_entries += stale.count() as u64;
-            }
-        }
-        Ok(())
-    }
-
-    fn unless_locked<T>(
-        &mut self,
-        found: Result<Vec<T>, IndexError>,
-    ) -> Result<Vec<T>, IndexError> {
-        if found.as_ref().is_err_and(IndexError::is_lock_conflict) {
-            self.report.is_partial = true;
-            return Ok(Vec::new());
-        }
-        found
     }
 }

@@ -22,6 +22,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const COPYING_MAX: usize = 4;
 
 /// The job handler for resharding.
+#[derive(Clone)]
 pub struct ReshardHandler {
     meta: Arc<dyn MetaService>,
     shards: Arc<ShardDirectory>,
@@ -39,31 +40,36 @@ impl ReshardHandler {
             copying: Arc::new(Semaphore::new(COPYING_MAX)),
         }
     }
-}
 
-impl JobHandler for ReshardHandler {
     /// Never gives up: a job that stops in the middle of a cutover would leave its tables unavailable.
-    fn run(&self, lease: JobLease) -> LocalBoxFuture<'_, ()> {
+    async fn drive(self, lease: JobLease) {
         let report = Rc::new(ProgressReporter::new(self.meta.clone(), lease.id));
         let cx = JobContext {
             servers: Servers {
-                shards: self.shards.clone(),
+                shards: self.shards,
                 meta: self.meta.clone(),
                 job: lease.id,
                 driver: lease.owner,
             },
-            meta: self.meta.clone(),
-            peers: self.peers.clone(),
+            meta: self.meta,
+            peers: self.peers,
             report: report.clone(),
-            copying: self.copying.clone(),
+            copying: self.copying,
         };
+        report.restore().await;
+        while let Err(error) = run(cx.clone()).await {
+            tracing::warn!(job = lease.id.0, %error, "resharding job failed; retrying");
+            report.publish_error(&error).await;
+            tokio::time::sleep(RETRY).await;
+        }
+    }
+}
+
+impl JobHandler for ReshardHandler {
+    fn run(&self, lease: JobLease) -> LocalBoxFuture<'_, ()> {
+        let handler = self.clone();
         Box::pin(async move {
-            report.restore().await;
-            while let Err(error) = run(cx.clone()).await {
-                tracing::warn!(job = lease.id.0, %error, "resharding job failed; retrying");
-                report.publish_error(&error).await;
-                tokio::time::sleep(RETRY).await;
-            }
+            bulk::thread::run(async move || handler.drive(lease).await).await;
             supervisor::succeeded();
         })
     }

@@ -3,7 +3,6 @@
 //! sessions on the shard are killed before the catalog drops it.
 
 use crate::ReshardError;
-use crate::backfill::load_throttle::Throttle;
 use crate::context::JobContext;
 use crate::cutover::attempt::{AttemptOutcome, BufferedTables, run_attempt};
 use crate::cutover::backoff::AttemptSchedule;
@@ -42,7 +41,7 @@ pub(crate) async fn remove_shards(cx: &JobContext) -> Result<(), ReshardError> {
             return Ok(());
         }
         attempts.follow_limit(reshard.spec.limits.pause_ms_max);
-        if let Some(reason) = Throttle::pause_reason(&reshard.spec.limits) {
+        if let Some(reason) = bulk::pause_reason(&reshard.spec.limits) {
             cx.report.publish_stage(&reason).await;
         } else if cx.should_cut_over() && attempts.is_due() {
             cx.report

@@ -5,8 +5,6 @@ use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::copy_stream::{
     CopyStream, SharedState, StreamStates, check_streams, mismatches_of,
 };
-use crate::backfill::load_throttle::Throttle;
-use crate::backfill::rate_limit::rest_time;
 use crate::backfill::row_diff::Mismatch;
 use crate::backfill::setup::{discard_checkpoints, prepare};
 use crate::catch_up::binlog_reader::read_binlog;
@@ -31,14 +29,16 @@ use crate::server::fencing::{Unfenceable, find_unfenceable};
 use crate::server::primaries::Primaries;
 use crate::state_machine::{CutoverMachine, should_end, wants_cutover};
 use crate::stored_objects::installation;
-use crate::verify::{PassProgress, Verifier, VerifyPass};
+use crate::verify::{Verifier, VerifyFrom, VerifyPass};
+use bulk::pause_reason;
+use catalog::reshard::ReshardLimits;
 use catalog::{Capability, Reshard, ShardId};
 use futures_util::future::try_join_all;
 use meta_client::clock::now_ms;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -63,6 +63,20 @@ enum Fencing {
     NotAll(Instant, Unfenceable),
 }
 
+/// The state of the verification of all rows.
+enum Verification {
+    Due,
+    /// Yields the rows that differ.
+    Running(oneshot::Receiver<Result<BTreeSet<Mismatch>, ReshardError>>),
+    Complete,
+}
+
+impl Verification {
+    fn is_complete(&self) -> bool {
+        matches!(self, Self::Complete)
+    }
+}
+
 /// The running state of a job in one phase.
 pub(crate) struct Workflow<'c> {
     cx: &'c JobContext,
@@ -72,12 +86,10 @@ pub(crate) struct Workflow<'c> {
     shared: Rc<SharedState>,
     streams: StreamStates,
     changes: BTreeMap<ShardId, Rc<ChangeQueue>>,
-    /// The copy streams and binlog readers, aborted on drop.
+    /// The copy streams, binlog readers and verification, aborted on drop.
     tasks: JoinSet<()>,
-    throttle: Throttle,
     fencing: Fencing,
-    /// The verification in progress; `None` once it is complete.
-    pass: Option<VerifyPass>,
+    verification: Verification,
     /// Rows that differed when last verified.
     mismatches: BTreeSet<Mismatch>,
     /// Held until backfill and verification are complete.
@@ -110,6 +122,11 @@ impl<'c> Workflow<'c> {
         let tables = Rc::new(plan.tables.clone());
         let shared = SharedState::new(cx.servers.clone(), checkpoint, primaries, tables.clone());
         shared.needs_repair.set(start.needs_repair);
+        // No chunk starts until the limits are applied.
+        shared.engine.set_limits(ReshardLimits {
+            paused: true,
+            ..ReshardLimits::default()
+        });
         let shared = Rc::new(shared);
         let mut streams = StreamStates::new();
         let mut all = BTreeMap::new();
@@ -144,10 +161,12 @@ impl<'c> Workflow<'c> {
         Ok(Some(Workflow {
             cx,
             began: Reshard::clone(&began),
-            throttle: Throttle::new(cx.servers.clone(), affected),
             fencing: Fencing::Unknown("fencing has not been checked yet".to_string()),
             // In the rollback window the shadow tables start out complete.
-            pass: (checkpoint.serving == Layout::Old).then(|| VerifyPass::new(shared.clone())),
+            verification: match checkpoint.serving {
+                Layout::Old => Verification::Due,
+                Layout::New => Verification::Complete,
+            },
             plan,
             shared,
             streams,
@@ -184,7 +203,6 @@ impl<'c> Workflow<'c> {
     /// Runs until the job changes phase in the catalog or is to end.
     pub(crate) async fn until_next_phase(&mut self) -> Result<(), ReshardError> {
         let mut attempts = AttemptSchedule::new();
-        let mut compares_at = Instant::now();
         let mut checks_grants_at = Some(Instant::now());
         loop {
             check_streams(&self.streams)?;
@@ -204,30 +222,20 @@ impl<'c> Workflow<'c> {
             }
             let limits = &reshard.spec.limits;
             let report = &self.cx.report;
-            match self.pass {
-                Some(_) => {
-                    let streams = self.streams.len();
-                    self.throttle.apply(limits, &self.shared, streams).await;
-                }
-                None => self.throttle.stop(),
-            }
+            self.apply_limits(limits);
             report
                 .update(&self.shared, &self.streams, &self.changes)
                 .await;
             self.check_fencing().await;
-            let is_caught_up = self.streams.values().all(|s| s.is_caught_up());
-            self.restart_verification(&reshard);
+            self.advance_verification(&reshard);
             attempts.follow_limit(limits.pause_ms_max);
-            if is_caught_up && self.pass.is_some() && !self.shared.is_paused.get() {
-                report.stage("verifying");
-                if Instant::now() < compares_at {
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                    continue;
+            if let Verification::Running(ended) = &mut self.verification {
+                let outcome = tokio::time::timeout(POLL_INTERVAL, ended).await;
+                self.cx.report.stage(&self.stage(&reshard));
+                if let Ok(outcome) = outcome {
+                    let stopped = |_| ReshardError::new("the verification has stopped");
+                    self.end_verification(outcome.map_err(stopped)??);
                 }
-                let began = Instant::now();
-                self.compare().await?;
-                compares_at =
-                    Instant::now() + rest_time(0, began.elapsed(), 0, limits.work_percent_max);
             } else if self.may_cut_over() && attempts.is_due() {
                 self.kill_old_transactions(&reshard).await;
                 if self.attempt(&reshard, &mut attempts).await? {
@@ -244,37 +252,66 @@ impl<'c> Workflow<'c> {
     /// True if a cutover is wanted, and no verification is running or due: the attempt would buffer
     /// statements only to be aborted.
     fn may_cut_over(&self) -> bool {
-        self.pass.is_none() && !self.shared.needs_verification.get() && self.cx.should_cut_over()
+        self.verification.is_complete()
+            && !self.shared.needs_verification.get()
+            && self.cx.should_cut_over()
     }
 
-    /// Starts a new verification if the last one is invalidated; in the rollback window, only once a rollback
-    /// is requested or a repair may be needed.
-    fn restart_verification(&mut self, reshard: &Reshard) {
+    /// Gives the engine the job's limits, with the rate divided among the streams.
+    fn apply_limits(&self, limits: &ReshardLimits) {
+        let streams = self.streams.len().max(1) as u64;
+        self.shared.engine.set_limits(ReshardLimits {
+            rows_per_second: limits.rows_per_second.div_ceil(streams),
+            ..limits.clone()
+        });
+    }
+
+    /// Starts a verification that is due, once the streams have caught up. One is due again if the last one
+    /// is invalidated; in the rollback window, only once a rollback is requested or a repair may be needed.
+    fn advance_verification(&mut self, reshard: &Reshard) {
+        let shared = &self.shared;
         let is_needed =
-            self.plan.serving == Layout::Old || wants_cutover(reshard) || self.shared.has_chains;
-        let needs_repair = self.shared.needs_repair.get();
-        match &self.pass {
-            // The pass has not started, and will see everything written so far.
-            Some(pass) if pass.is_new() => self.shared.needs_verification.set(false),
-            None if needs_repair || is_needed && self.shared.needs_verification.get() => {
-                self.shared.needs_verification.set(false);
-                self.pass = Some(VerifyPass::new(self.shared.clone()));
-            }
-            _ => {}
+            self.plan.serving == Layout::Old || wants_cutover(reshard) || shared.has_chains;
+        let is_invalid =
+            shared.needs_repair.get() || (is_needed && shared.needs_verification.get());
+        if is_invalid && self.verification.is_complete() {
+            self.verification = Verification::Due;
         }
+        let is_caught_up = self.streams.values().all(|s| s.is_caught_up());
+        if !is_caught_up || !matches!(self.verification, Verification::Due) {
+            return;
+        }
+        // The pass will see everything written so far.
+        shared.needs_verification.set(false);
+        let from = if is_invalid {
+            VerifyFrom::Start
+        } else {
+            VerifyFrom::Checkpoints
+        };
+        let pass = VerifyPass {
+            shared: shared.clone(),
+            streams: self.streams.clone(),
+        };
+        let (sender, ended) = oneshot::channel();
+        self.tasks
+            .spawn_local(async move { drop(sender.send(pass.run(from).await)) });
+        self.verification = Verification::Running(ended);
     }
 
     /// Returns the stage to show to users.
     fn stage(&self, reshard: &Reshard) -> String {
-        let has_work = self.pass.is_some() || wants_cutover(reshard);
-        if let Some(reason) = Throttle::pause_reason(&reshard.spec.limits).filter(|_| has_work) {
+        let has_work = !self.verification.is_complete() || wants_cutover(reshard);
+        if let Some(reason) = pause_reason(&reshard.spec.limits).filter(|_| has_work) {
             return reason;
         }
-        match (&self.pass, &self.throttle.busy, self.plan.serving) {
-            (Some(_), Some(busy), _) => format!("waiting: {busy}"),
-            (Some(_), None, _) => "copying".to_string(),
-            (None, _, Layout::Old) => STAGE_READY.to_string(),
-            (None, _, Layout::New) => "done; the rollback window is open".to_string(),
+        match (&self.verification, self.shared.engine.overload()) {
+            (Verification::Complete, _) if self.plan.serving == Layout::Old => {
+                STAGE_READY.to_string()
+            }
+            (Verification::Complete, _) => "done; the rollback window is open".to_string(),
+            (_, Some(overload)) => format!("waiting: {overload}"),
+            (Verification::Due, None) => "copying".to_string(),
+            (Verification::Running(_), None) => "verifying".to_string(),
         }
     }
 
@@ -307,29 +344,19 @@ impl<'c> Workflow<'c> {
         };
     }
 
-    /// Verifies the next chunk. Rows that change constantly remain mismatches until the cutover.
-    async fn compare(&mut self) -> Result<(), ReshardError> {
-        let Some(pass) = &mut self.pass else {
-            return Ok(());
-        };
-        match pass.step(&self.streams).await? {
-            PassProgress::Partial(table, chunks) => self.cx.report.record_verified(table, chunks),
-            PassProgress::Complete(mismatches) => {
-                self.mismatches = mismatches;
-                self.pass = None;
-                self.permit = None;
-                // A row that the repair replaced may have displaced another one.
-                if !self.shared.needs_verification.get() {
-                    self.shared.needs_repair.set(false);
-                }
-                if self.shared.has_chains {
-                    self.cx
-                        .report
-                        .record_chain_verification(self.shared.needs_verification.get());
-                }
-            }
+    /// Rows that change constantly remain mismatches until the cutover.
+    fn end_verification(&mut self, mismatches: BTreeSet<Mismatch>) {
+        self.mismatches = mismatches;
+        self.verification = Verification::Complete;
+        self.permit = None;
+        let is_invalid = self.shared.needs_verification.get();
+        // A row that the repair replaced may have displaced another one.
+        if !is_invalid {
+            self.shared.needs_repair.set(false);
         }
-        Ok(())
+        if self.shared.has_chains {
+            self.cx.report.record_chain_verification(is_invalid);
+        }
     }
 
     /// Kills the transactions that have blocked the cutover for longer than the job's limit.
@@ -476,7 +503,7 @@ impl<'c> Workflow<'c> {
         *self = if is_backfilled {
             Workflow {
                 mismatches,
-                pass: None,
+                verification: Verification::Complete,
                 ..again
             }
         } else {

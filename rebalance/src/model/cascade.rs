@@ -2,7 +2,8 @@
 //! record. When a parent row changes, catch-up copies the rows that reference it again. Rows changed by
 //! `SET NULL` no longer reference the parent, so they are found through the shadow table, where they do.
 
-use crate::model::primary_key::{ChangedRows, PrimaryKey};
+use crate::model::changed_rows::ChangedRows;
+use bulk::primary_key::PrimaryKey;
 use wire::Malformed;
 use wire::binlog::{FieldValue, RowChange, Rows, TableMap};
 

@@ -13,7 +13,7 @@
 
 use crate::model::cascade::MiddleTable;
 use crate::model::moving_table::MovingTable;
-use crate::model::primary_key::PrimaryKey;
+use bulk::primary_key::{PrimaryKey, identifying_key};
 use catalog::SameName;
 use catalog::definition::{Action, ForeignKey, TableDefinition, UniqueKey};
 use sql::ident::quote_name;
@@ -28,10 +28,7 @@ pub(crate) fn middle_table(definition: &TableDefinition) -> MiddleTable {
 }
 
 fn primary_columns(definition: &TableDefinition) -> &[String] {
-    let primary = definition
-        .unique_keys
-        .iter()
-        .find(|key| key.name == "PRIMARY");
+    let primary = identifying_key(definition);
     primary.map_or(&[][..], |key| &key.columns[..])
 }
 

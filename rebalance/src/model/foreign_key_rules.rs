@@ -3,7 +3,7 @@
 use crate::model::cascade::Cascade;
 use crate::model::cascade_chain;
 use crate::model::moving_table::MovingTable;
-use crate::model::primary_key::PrimaryKey;
+use bulk::primary_key::PrimaryKey;
 use catalog::definition::{Action, ForeignKey};
 use catalog::reshard::TableMove;
 use catalog::{Catalog, CutoverSide, Placement, ShardId, TableName};

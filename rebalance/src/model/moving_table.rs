@@ -3,10 +3,11 @@
 use crate::model::affected_shards::affected_shards;
 use crate::model::cascade::{Cascade, MiddleTable};
 use crate::model::fingerprint::{CrossEngine, fingerprint, selected, stored_generated};
-use crate::model::primary_key::PrimaryKey;
 use crate::model::row_conversion::RowConversion;
 use crate::model::row_filter::RowFilter;
 use crate::model::table_names::Layout;
+use bulk::primary_key::{PrimaryKey, identifying_key};
+use bulk::{TableScan, large_column_bytes};
 use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
 use catalog::object_move::{ObjectDefinition, ObjectMove, ObjectMoves};
@@ -28,6 +29,8 @@ pub(crate) struct MovingTable {
     pub columns: String,
     /// The select list that reads `columns` for copying.
     pub selected: String,
+    /// See [`large_column_bytes`].
+    large_bytes: Option<String>,
     /// See [`fingerprint`].
     pub fingerprint: String,
     /// The stored generated columns, which the shadow table recomputes.
@@ -118,7 +121,7 @@ fn holders(catalog: &Catalog, placement: &Placement, affected: &BTreeSet<ShardId
 
 /// True if the primary key determines a row's shard.
 fn is_in_primary_key(placement: &Placement, definition: &TableDefinition) -> bool {
-    let primary = definition.unique_keys.iter().find(|k| k.name == "PRIMARY");
+    let primary = identifying_key(definition);
     match placement {
         Placement::Sharded(s) => primary.is_some_and(|p| p.has_all(&s.key)),
         _ => true,
@@ -130,7 +133,8 @@ fn has_loose_key(placement: &Placement, definition: &TableDefinition) -> bool {
     let Placement::Sharded(s) = placement else {
         return false;
     };
-    let is_loose = |k: &UniqueKey| k.name != "PRIMARY" && !k.has_all(&s.key);
+    let primary = identifying_key(definition);
+    let is_loose = |k: &UniqueKey| Some(k) != primary && !k.has_all(&s.key);
     definition.unique_keys.iter().any(is_loose)
 }
 
@@ -210,6 +214,10 @@ pub(crate) fn moving_table(
     };
     let definition = &table.definition;
     let key = PrimaryKey::of(definition).map_err(of)?;
+    if key.is_substitute() && moved.rebuild.is_some() {
+        // The statement may change the unique key.
+        return Err(of("it has no primary key: add one".to_string()));
+    }
     let conversion = RowConversion::of(moved, definition, is_rollback);
     let written = conversion.as_ref().map(|c| &c.written);
     let (stored, selected) = stored_columns(
@@ -225,6 +233,7 @@ pub(crate) fn moving_table(
         key,
         columns: columns.join(", "),
         selected,
+        large_bytes: large_column_bytes(&definition.columns),
         fingerprint: fingerprint(definition, cross_engine.as_ref()),
         stored_generated: stored_generated(definition),
         has_loose_key: has_loose_key(&from, definition),
@@ -271,6 +280,19 @@ impl MovingTable {
         self.can_relocate &= !conversion.is_local;
         self.conversion = Some(conversion);
         self
+    }
+
+    /// Returns the rows that are read from `serving`, the current quoted name of the serving table.
+    pub(crate) fn scan(&self, serving: String) -> TableScan {
+        TableScan {
+            from: serving,
+            key: self.key.clone(),
+            filter: self
+                .filter
+                .as_ref()
+                .map(|filter| filter.candidates().to_string()),
+            large_bytes: self.large_bytes.clone(),
+        }
     }
 
     /// True if each source shard writes only its own shadow table.

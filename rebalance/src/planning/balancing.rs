@@ -2,6 +2,7 @@
 
 use super::PlacementError;
 use catalog::function::HashPartition;
+use catalog::hash_layout::{partitions_of, slot_owners};
 use catalog::hash_slot::SLOTS;
 use catalog::{Function, ShardId};
 use std::collections::BTreeMap;
@@ -46,10 +47,7 @@ pub fn spread(
 
 fn spread_slots(parts: &[HashPartition], shards: &[ShardId]) -> Vec<HashPartition> {
     let total = usize::from(SLOTS);
-    let mut owners = Vec::with_capacity(total);
-    for p in parts {
-        owners.resize(usize::from(p.upper_slot), p.shard);
-    }
+    let mut owners = slot_owners(parts);
     let mut has: BTreeMap<ShardId, usize> = shards.iter().map(|s| (*s, 0)).collect();
     for owner in &owners {
         if let Some(n) = has.get_mut(owner) {
@@ -82,17 +80,7 @@ fn spread_slots(parts: &[HashPartition], shards: &[ShardId]) -> Vec<HashPartitio
             lacking.pop();
         }
     }
-    let mut out: Vec<HashPartition> = Vec::new();
-    for (slot, shard) in (1..).zip(owners) {
-        match out.last_mut() {
-            Some(last) if last.shard == shard => last.upper_slot = slot,
-            _ => out.push(HashPartition {
-                upper_slot: slot,
-                shard,
-            }),
-        }
-    }
-    out
+    partitions_of(&owners)
 }
 
 fn spread_partitions<'p>(

@@ -9,7 +9,6 @@ use crate::ddl::{check_constraints, cross_engine, routines, triggers};
 use crate::model::affected_shards::affected_shards;
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
-use crate::model::primary_key::PrimaryKey;
 use crate::model::table_names::Layout;
 use crate::preflight::external_server::{MissingGrants, read_obstacle};
 use crate::preflight::local_objects::find_local_objects;
@@ -18,6 +17,7 @@ use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
 use crate::stored_objects::inventory;
+use bulk::primary_key::PrimaryKey;
 use catalog::reshard::{Goal, NewReshard, Reshard, ReshardPhase, TableMove};
 use catalog::{Capability, Catalog, CutoverSide, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
@@ -423,7 +423,13 @@ fn check_definition(
     if table.is_view() || moved.rebuild.is_none() && placed.as_ref().is_ok_and(is_left_alone) {
         return out;
     }
-    if catalog.external_end_of(moved).is_none() {
+    if moved.rebuild.is_none()
+        && table.sharding().is_some()
+        && matches!(placed, Ok(Placement::Sharded(_)))
+    {
+        // Triggers may use other tables as long as those stay colocated. The table's own are checked below.
+        out.extend(triggers::parted_from(later, name));
+    } else if catalog.external_end_of(moved).is_none() {
         out.extend(triggers::obstacles(name, &d.triggers));
         out.extend(
             triggers::used_by(catalog, name)

@@ -32,6 +32,9 @@ pub(super) async fn obstacles(
             "move it between the external server and a MariaDB or MySQL shard first".to_string(),
         );
     }
+    if table.key.is_substitute() {
+        report("it has no primary key: add one".to_string());
+    }
     if let Some(column) = table.key.column_without_change_log() {
         report(format!(
             "its primary key has {column}, which is no number, DATE, DATETIME, binary or UTF-8 string"

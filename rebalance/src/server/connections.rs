@@ -2,12 +2,13 @@
 //! driver's connections. A proxy that has lost the job notices when it next opens a connection.
 
 use crate::ReshardError;
-use catalog::{Catalog, InstanceState, JobId, ShardId};
+use bulk::ClusterShards;
+use catalog::{Catalog, JobId, ShardId};
+use futures_util::future::join_all;
 use meta_client::MetaService;
-use shard::{ConnClass, Login, ServerConn, ShardDirectory};
+use shard::{Login, ServerConn, ShardDirectory};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use supervisor::Backoff;
@@ -17,8 +18,6 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// How long a killed connection may take to disappear.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 const KILL_POLL: Duration = Duration::from_millis(20);
-/// Prepared statements per connection: enough for full batches of a few tables.
-const PREPARED_MAX: usize = 16;
 /// Session settings, besides those of [`restore_settings`]. Lock waits are short.
 const SETTINGS: [&str; 2] = [
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
@@ -60,8 +59,8 @@ pub(crate) enum Role {
     RepairRead,
     /// Writes rows for a repair.
     RepairWrite,
-    /// Probes the server's load.
-    Monitor,
+    /// Compares the rows of this shard in a verification pass.
+    Compare(ShardId),
     /// Reads the binlog of this shard.
     Binlog(ShardId),
     /// Reads rows for the copy stream of this shard.
@@ -71,10 +70,17 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    /// Returns every role of a job with these source shards.
+    /// Returns every role of a job with these shards.
     fn all(sources: &[ShardId]) -> Vec<Role> {
-        let of_stream = |s: &ShardId| [Role::Binlog(*s), Role::Read(*s), Role::Write(*s)];
-        let mut all = vec![Role::Prepare, Role::Cutover, Role::Verify, Role::Monitor];
+        let of_stream = |s: &ShardId| {
+            [
+                Role::Binlog(*s),
+                Role::Read(*s),
+                Role::Write(*s),
+                Role::Compare(*s),
+            ]
+        };
+        let mut all = vec![Role::Prepare, Role::Cutover, Role::Verify];
         all.extend([Role::RepairRead, Role::RepairWrite]);
         all.extend(sources.iter().flat_map(of_stream));
         all
@@ -88,7 +94,7 @@ impl Role {
             Role::Verify => "compare".to_string(),
             Role::RepairRead => "repair_read".to_string(),
             Role::RepairWrite => "repair_write".to_string(),
-            Role::Monitor => "measure".to_string(),
+            Role::Compare(s) => format!("compare_{}", s.0),
             Role::Binlog(s) => format!("follow_{}", s.0),
             Role::Read(s) => format!("read_{}", s.0),
             Role::Write(s) => format!("write_{}", s.0),
@@ -115,6 +121,13 @@ impl Servers {
             meta,
             job: NO_JOB,
             driver: 0,
+        }
+    }
+
+    pub(crate) fn cluster_shards(&self) -> ClusterShards {
+        ClusterShards {
+            meta: self.meta.clone(),
+            directory: self.shards.clone(),
         }
     }
 
@@ -157,11 +170,7 @@ impl Servers {
 
     /// Returns the host and port of each active replica that the catalog has for a shard.
     pub(crate) fn replicas(&self, shard: ShardId) -> Vec<(String, u16)> {
-        let catalog = self.catalog();
-        let all = catalog.shards.get(&shard).into_iter();
-        let all = all.flat_map(|shard| shard.replicas());
-        let active = all.filter(|replica| replica.state == InstanceState::Active);
-        active.map(|r| (r.host.clone(), r.port)).collect()
+        self.cluster_shards().replicas(shard)
     }
 
     /// True if the proxies have accounts of their own on the shard with this name.
@@ -174,30 +183,12 @@ impl Servers {
 
     /// Returns the most privileged login for a shard.
     pub(crate) fn login(&self, shard: ShardId) -> Result<Login, ReshardError> {
-        let name = self.name(shard);
-        let handle = self.shards.shard_or_external(&name);
-        let handle = handle.ok_or_else(|| {
-            ReshardError::new(format!("this proxy has no account for shard {name}"))
-        })?;
-        Ok(handle.privileged_login().clone())
+        Ok(self.cluster_shards().login(shard)?)
     }
 
     /// Opens a connection without a role, which a new driver does not kill.
     pub(crate) async fn connect(&self, shard: ShardId) -> Result<ServerConn, ReshardError> {
-        let login = self.login(shard)?;
-        let class = ConnClass::default();
-        let mut conn = ServerConn::connect(&login, class, Rc::default(), PREPARED_MAX).await?;
-        if let Some(handle) = self.shards.shard_or_external(&login.shard) {
-            conn.watch(handle.health);
-        }
-        conn.is_external = self.is_external(shard);
-        // MySQL refuses some statements without a default database, even if all names are qualified.
-        let database = if conn.is_external {
-            "information_schema"
-        } else {
-            "shardwright_sys"
-        };
-        conn.run(&format!("USE {database}")).await?;
+        let mut conn = self.cluster_shards().connect(shard).await?;
         for set in SETTINGS {
             conn.run(set).await?;
         }
@@ -237,6 +228,10 @@ impl Servers {
         if matches!(role, Role::Prepare | Role::Cutover) {
             // DDL must not wait for a metadata lock as long as other statements do.
             conn.run("SET SESSION lock_wait_timeout = 5").await?;
+        }
+        if matches!(role, Role::Write(_)) && conn.version.contains("MariaDB") {
+            // Statement annotations would log each copied row twice. The account may lack the privilege.
+            let _ = conn.run("SET SESSION binlog_annotate_row_events = 0").await;
         }
         // Any later driver has to kill this connection first.
         self.check_driver().await?;
@@ -307,6 +302,24 @@ impl ShardConns {
             Entry::Occupied(known) => Ok(known.into_mut()),
             Entry::Vacant(free) => Ok(free.insert(self.servers.open(shard, self.role).await?)),
         }
+    }
+
+    /// Runs `work` on these shards concurrently, and waits for every result.
+    pub(crate) async fn on_each<T>(
+        &mut self,
+        shards: &[ShardId],
+        work: impl AsyncFn(&mut ServerConn) -> Result<T, ReshardError>,
+    ) -> Result<BTreeMap<ShardId, T>, ReshardError> {
+        for shard in shards {
+            self.on(*shard).await?;
+        }
+        let work = &work;
+        let chosen = self
+            .open
+            .iter_mut()
+            .filter(|(shard, _)| shards.contains(shard));
+        let each = chosen.map(|(shard, conn)| async move { Ok((*shard, work(conn).await?)) });
+        join_all(each).await.into_iter().collect()
     }
 
     /// Closes all connections.

@@ -13,8 +13,8 @@ use catalog::global_index::{
     entry_column,
 };
 use catalog::{
-    Catalog, Function, GroupId, JobId, KeyType, Placement, Sharding, Table, TableDefinition,
-    TableId, TableName,
+    Catalog, GroupId, JobId, KeyType, Placement, Sharding, Table, TableDefinition, TableId,
+    TableName,
 };
 use errors::RuleObstacle;
 use shard::{ServerConn, ShardError};
@@ -208,7 +208,7 @@ fn placement(
             .map(Placement::Single)
             .ok_or_else(|| invalid("there is no shard".to_string()));
     }
-    let function = Function::even_hash(&Vec::from_iter(catalog.open_shards()));
+    let function = catalog.default_hash();
     let sharding = Sharding::new(key, function, GroupId(0)).map_err(|e| invalid(e.to_string()))?;
     Ok(Placement::Sharded(Box::new(sharding)))
 }

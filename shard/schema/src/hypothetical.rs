@@ -4,7 +4,7 @@
 use crate::global_index::plan_indexes;
 use crate::key::{auto_increment, sharding_key};
 use catalog::global_index::IndexState;
-use catalog::{Catalog, Function, GroupId, Placement, Sharding, Table};
+use catalog::{Catalog, GroupId, Placement, Sharding, Table};
 use router::Operator;
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ impl PlanCost {
 /// Returns `table` as it would be after RESHARD BY HASH (`column`); `None` if that cannot be a sharding key.
 pub fn sharded_by(catalog: &Catalog, table: &Table, column: &str) -> Option<Table> {
     let key = sharding_key(&table.definition, &[column.to_string()]).ok()?;
-    let function = Function::even_hash(&Vec::from_iter(catalog.open_shards()));
+    let function = catalog.default_hash();
     let sharding = Sharding::new(key, function, GroupId(0)).ok()?;
     // Tables with the same placement belong to one table group.
     let mut groups = catalog.groups.values();

@@ -108,13 +108,12 @@ fn function<'r>(
         shard.ok_or_else(|| invalid_rule(unknown_shard(catalog, name)))
     };
     match by {
+        ShardBy::Hash { columns, shards } if shards.is_empty() => {
+            Ok((columns, catalog.default_hash()))
+        }
         ShardBy::Hash { columns, shards } => {
             let ids: Result<Vec<_>, _> = shards.iter().map(id).collect();
-            let mut ids = ids?;
-            if ids.is_empty() {
-                ids = catalog.open_shards().collect();
-            }
-            Ok((columns, Function::even_hash(&ids)))
+            Ok((columns, Function::even_hash(&ids?)))
         }
         ShardBy::Range { columns, parts } => {
             let part = |p: &RangePart| {

@@ -225,8 +225,11 @@ async fn direct_writes_are_found_and_repaired() {
     )
     .await;
     ctl_ok(&cluster, &["index", "rebuild", "g.t", "--no-wait"]);
-    let is_waiting = async || json(&cluster, &["job", "list"])[0]["progress"] == "1 of 2 shards";
-    eventually("the first shard is indexed", is_waiting).await;
+    let is_waiting = async || {
+        let progress = json(&cluster, &["job", "list"])[0]["progress"].to_string();
+        progress.contains("building a global index") && progress.contains(", 0 rows/s")
+    };
+    eventually("the build waits", is_waiting).await;
     run(&mut shards[1], &["COMMIT"]).await;
     // DDL waits for the build.
     within_deadline("DDL", run(&mut c, &["ALTER TABLE t ADD note INT"])).await;

@@ -25,6 +25,8 @@ const IN_DOUBT_MS: u64 = 5_000;
 const IDLE_TRANSACTIONS_MAX: usize = 5;
 /// Age from which an unfinished job is reported.
 const JOB_STUCK_MS: u64 = 3_600_000;
+/// How long a job may have an error before it is reported.
+const JOB_FAILING_MS: u64 = 60_000;
 /// Name prefix of the counter of statements waiting for a connection; the shard name follows.
 const POOL_WAITING_PREFIX: &str = "pool_waiting_";
 /// Window over which rates are computed, in seconds.
@@ -318,11 +320,23 @@ async fn jobs(cluster: &Cluster, out: &mut Vec<AlertCondition>) {
             ..warning("JobStuck", format!("job {}", id.0), text)
         });
     }
-    if catalog.reshards.is_empty() || cluster.processes.lacks_quorum() {
+    if (catalog.reshards.is_empty() && catalog.jobs.is_empty()) || cluster.processes.lacks_quorum()
+    {
         return;
     }
-    let state = cluster.meta.state().await;
-    for (id, progress) in state.into_iter().flat_map(|s| s.reshards) {
+    let Ok(state) = cluster.meta.state().await else {
+        return;
+    };
+    for record in state.job_history.iter() {
+        if catalog.jobs.contains_key(&record.job) && !record.error.is_empty() {
+            let text = format!("the job is making no progress: {}", record.error);
+            out.push(AlertCondition {
+                pending_ms: JOB_FAILING_MS,
+                ..warning("JobFailing", format!("job {}", record.job.0), text)
+            });
+        }
+    }
+    for (id, progress) in state.reshards {
         if !progress.last_error.is_empty() {
             let subject = format!("resharding job {}", id.0);
             let text = format!("the job is making no progress: {}", progress.last_error);

@@ -1,10 +1,10 @@
-//! Row checks for an import: placement by the sharding rule, uniqueness across shards, equality of reference
-//! table copies, and the next AUTO_INCREMENT value.
+//! Row checks for an import: uniqueness across shards, equality of reference table copies, and the next
+//! AUTO_INCREMENT value.
 
-use super::target::{OpenShards, TargetShard, VerifyError, quoted};
+use super::target::{OpenShards, VerifyError, quoted};
 use crate::refusal::refused;
 use crate::{Cluster, global_indexes};
-use catalog::{AutoIncrement, Catalog, KeyType, KeyUsage, KeyValue, Sharding, Table, TableName};
+use catalog::{AutoIncrement, Catalog, JobId, KeyType, KeyUsage, KeyValue, Table, TableName};
 use meta_client::MetaError;
 use rebalance::global_index::VerifyScope;
 use shard::ServerConn;
@@ -59,10 +59,12 @@ pub(super) async fn check_unique(
     cluster: &Cluster,
     catalog: &Catalog,
     table: &Table,
+    job: Option<JobId>,
 ) -> Result<(), MetaError> {
     let name = &table.name;
     let table = Arc::new(table.clone());
-    let reports = global_indexes::verify(cluster, catalog, &table, VerifyScope::Full).await;
+    let scope = job.map_or(VerifyScope::Full, VerifyScope::FullInJob);
+    let reports = global_indexes::verify(cluster, catalog, &table, scope).await;
     for report in reports.map_err(refused)? {
         let key = &report.key;
         if let Some(value) = report.duplicates.first() {
@@ -78,48 +80,6 @@ pub(super) async fn check_unique(
         }
     }
     Ok(())
-}
-
-/// Verifies that every row on a shard belongs there, and returns the row count.
-pub(super) async fn check_placement(
-    catalog: &Catalog,
-    name: &TableName,
-    sharding: &Sharding,
-    target: &TargetShard,
-    conn: &mut ServerConn,
-) -> Result<u64, VerifyError> {
-    let columns: Vec<_> = sharding.key.iter().map(|k| quote_name(&k.name)).collect();
-    let sql = format!("SELECT {} FROM {}", columns.join(", "), quoted(name));
-    // TIMESTAMP keys are placed by their value in UTC.
-    conn.run("SET time_zone = '+00:00'").await?;
-    let mut rows = 0;
-    conn.scan(&sql, |row| {
-        rows += 1;
-        let shown = || describe_key(&row);
-        let mut key = Vec::with_capacity(row.len());
-        for (value, column) in row.iter().zip(&sharding.key) {
-            let value = key_value(value.as_deref(), &column.kind);
-            key.push(value.map_err(|e| {
-                VerifyError(format!("{name} on {}: key {}: {e}", target.name, shown()))
-            })?);
-        }
-        match sharding.shard(&key) {
-            Ok(shard) if shard == target.id => Ok(()),
-            Ok(shard) => Err(VerifyError(format!(
-                "the row of {name} with key {} is on {}, but the rule places it on {}",
-                shown(),
-                target.name,
-                catalog.shard_name(shard)
-            ))),
-            Err(_) => Err(VerifyError(format!(
-                "the row of {name} with key {} on {} matches no partition of the rule",
-                shown(),
-                target.name
-            ))),
-        }
-    })
-    .await?;
-    Ok(rows)
 }
 
 /// Formats the values of a stored sharding key for a message.

@@ -1,5 +1,6 @@
 //! Imports one table: starts the job, verifies the table on its shards, and adds it to the catalog.
 
+use super::placement::check_placement;
 use super::rows;
 use super::target::{OpenShards, TargetShard, VerifyError, quoted};
 use crate::Cluster;
@@ -7,8 +8,9 @@ use crate::connection::connect;
 use crate::refusal::refused;
 use catalog::stream::StreamBarrier;
 use catalog::{
-    Catalog, Change, ChangeResult, Command, JobLease, JobOrigin, JobState, NewJob, NewJobKind,
-    Placement, Rejected, ShardId, ShardProgress, Table, TableDefinition, TableId, TableName,
+    Catalog, Change, ChangeResult, Command, JobId, JobLease, JobOrigin, JobState, NewJob,
+    NewJobKind, Placement, Rejected, ShardId, ShardProgress, Table, TableDefinition, TableId,
+    TableName,
 };
 use meta_client::MetaError;
 use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
@@ -69,7 +71,7 @@ pub(super) async fn import_into_database(
     check_names(&catalog, &request)?;
     let targets = target_shards(cluster, &catalog, &request)?;
     if request.dry_run {
-        let verified = verify(cluster, &catalog, &request, &targets).await?;
+        let verified = verify(cluster, &catalog, &request, &targets, None).await?;
         let answer = ChangeResult::Done {
             epoch: catalog.epoch,
         };
@@ -97,7 +99,7 @@ fn cancelled() -> MetaError {
     refused("the import was cancelled by another user")
 }
 
-/// Verifies the table and adds it to the catalog. An interrupted attempt can be repeated from the start.
+/// Verifies the table and adds it to the catalog. An interrupted attempt is resumed.
 pub(super) async fn run_job(
     cluster: &Cluster,
     request: &ImportParams,
@@ -117,7 +119,7 @@ pub(super) async fn run_job(
         )));
     }
     let targets = target_shards(cluster, &catalog, request)?;
-    let verified = verify(cluster, &cluster.catalog(), request, &targets).await?;
+    let verified = verify(cluster, &cluster.catalog(), request, &targets, Some(job)).await?;
     for target in &targets {
         let done = Command::Progress {
             job,
@@ -311,6 +313,7 @@ async fn verify(
     catalog: &Catalog,
     request: &ImportParams,
     targets: &[TargetShard],
+    job: Option<JobId>,
 ) -> Result<VerifiedTable, MetaError> {
     let name = &request.name;
     let mut infos = read_definitions(name, targets).await?;
@@ -357,13 +360,12 @@ async fn verify(
             rows = rows::check_identical(name, &mut infos).await?;
             next = rows::next_id(name, &table.auto_increment, &mut infos).await?;
         }
-        Placement::Sharded(s) => {
+        Placement::Sharded(_) => {
             check_indexed_keys(catalog, &table).map_err(refused)?;
             check_no_foreign_keys(name, &mut infos).await?;
-            for (p, _, conn) in &mut infos {
-                rows += rows::check_placement(catalog, name, s, p, conn).await?;
-            }
-            rows::check_unique(cluster, catalog, &table).await?;
+            let shards = targets.iter().map(|target| target.id).collect();
+            rows = check_placement(cluster, &table, shards, job).await?;
+            rows::check_unique(cluster, catalog, &table, job).await?;
             next = rows::next_id(name, &table.auto_increment, &mut infos).await?;
         }
     }

@@ -134,7 +134,14 @@ fn job_message(view: &JobView) -> String {
 fn reshard_message(reshard_view: &ReshardView) -> String {
     let mut out = reshard_view.stage.clone();
     let (copied, total) = reshard_view.rows();
-    if let Some(left) = (total - copied).checked_div(reshard_view.rows_per_second) {
+    let done = match reshard_view.tables.iter().map(|t| t.compared).sum() {
+        0 => copied,
+        compared => compared,
+    };
+    if let Some(left) = total
+        .saturating_sub(done)
+        .checked_div(reshard_view.rows_per_second)
+    {
         let left = stats::formatting::span(left);
         out += &format!(", {} rows/s, {left} left", reshard_view.rows_per_second);
     }

@@ -31,6 +31,9 @@ pub(crate) struct OperationArgs {
     /// Spread sharded tables evenly over all enabled shards; with DATABASE.TABLE, only that table's group.
     #[arg(long, value_name = "TABLE", num_args = 0..=1, default_missing_value = "")]
     spread: Option<String>,
+    /// Move half of one shard's hash slots to another shard, and touch no other shard: `s1 s4`.
+    #[arg(long, value_names = ["SHARD", "TO"], num_args = 2)]
+    split: Option<Vec<String>>,
     /// Move all rows off one or more shards.
     #[arg(long, value_name = "SHARD", num_args = 1..)]
     drain: Option<Vec<String>>,
@@ -67,7 +70,7 @@ pub(crate) struct OperationArgs {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ReshardArgs {
     /// With --rules or --to-server: the database.
-    #[arg(conflicts_with_all = ["spread", "drain", "rule", "partition", "slots", "key"])]
+    #[arg(conflicts_with_all = ["spread", "split", "drain", "rule", "partition", "slots", "key"])]
     database: Option<String>,
     #[command(flatten)]
     operation: OperationArgs,
@@ -132,6 +135,12 @@ impl ReshardArgs {
         {
             return Ok(ReshardOperation::Leave { database, server });
         }
+        if let Some([shard, to]) = self.operation.split.as_deref() {
+            return Ok(ReshardOperation::Split {
+                shard: shard.clone(),
+                to: to.clone(),
+            });
+        }
         if let Some(shards) = self.operation.drain.clone() {
             return Ok(ReshardOperation::Drain { shards });
         }
@@ -163,7 +172,8 @@ impl ReshardArgs {
                 shard: shard.clone(),
             }),
             _ => Err(
-                "specify the rows to move: --spread, --drain, --rule, --rules, --partition, --slots or --key"
+                "specify what to move: --spread, --split, --drain, --rule, --rules, --partition, --slots \
+                 or --key"
                     .into(),
             ),
         }

@@ -5,7 +5,7 @@ use crate::shard::{Instance, InstanceState, Shard};
 use crate::{Catalog, JobId, JobLease, JobState, JobTransition, JobType, Rejected};
 use serde::{Deserialize, Serialize};
 
-/// The progress of a provisioning or backup job, for display.
+/// The progress of a job other than resharding, for display.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopyProgress {
     /// What the job is doing.
@@ -68,7 +68,9 @@ impl Catalog {
 
     /// Returns true for an unfinished job that reports a [`CopyProgress`].
     pub(crate) fn has_copy_job(&self, id: JobId) -> bool {
-        self.provisioning_job(id).is_some() || self.backups.jobs.contains_key(&id)
+        self.provisioning_job(id).is_some()
+            || self.backups.jobs.contains_key(&id)
+            || self.jobs.contains_key(&id)
     }
 
     pub(crate) fn transition_provisioning(

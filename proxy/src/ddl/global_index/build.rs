@@ -108,6 +108,7 @@ impl DdlExecutor<'_> {
             shared.directory.clone(),
             &catalog,
             table,
+            job.id,
         );
         let (keys, error): (Vec<String>, ExecError) = match self.cancellable(fill).await? {
             Ok(()) => return Ok(None),

@@ -1,6 +1,8 @@
 //! Runs a partition job (see [`catalog::partition_job`]). Every step is idempotent, so a resumed job
 //! repeats its current stage.
 
+mod expiry;
+
 use super::ownership::message;
 use super::progress::{ActiveJob, is_transient};
 use crate::config::DDL_TIMEOUT;
@@ -11,26 +13,20 @@ use catalog::definition::RowAccess;
 use catalog::partition_job::{PartitionChange, PartitionCommand, PartitionStage};
 use catalog::{Command, JobId, JobKind, JobOrigin, JobState, NewJob, NewJobKind};
 use catalog::{ShardId, ShardProgress, Table, TableName};
-use errors::number::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED};
 use errors::{DdlError, ErrorClass, PartitionError};
+use expiry::{ExpiringRows, LOCK_CODES};
+use futures_util::future::try_join_all;
 use schema::partition::plan::{PartitionPlan, affected_rows, child_tables};
-use schema::partition::rows::{self, ChunkedDelete};
+use schema::partition::rows;
 use shard::{ServerConn, ShardError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use supervisor::Backoff;
-use tokio::time::Instant;
 use txn::undo::provisional_deletes::{PresenceScope, RowPresence, row_presence};
 
-/// The errors of a statement that has waited for a row lock or a global row lock.
-const LOCK_CODES: [u16; 3] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_QUERY_INTERRUPTED];
 /// The pause before a statement is retried.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// How often a partition is emptied while triggers keep adding rows. Later rows count as written afterwards.
-const PASSES_MAX: u32 = 3;
-/// The longest pause between two chunks.
-const CHUNK_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How a partition job has ended.
 pub(crate) enum PartitionOutcome {
@@ -220,30 +216,64 @@ impl DdlExecutor<'_> {
                 .into());
             }
         }
-        for (shard, condition) in affected_rows(table, change) {
-            let at = job.shards.iter().position(|(s, _)| *s == shard);
-            let at = at.ok_or(DdlError::JobCancelled)?;
-            let mut conn = self.connect_for_rows(shard).await?;
-            if rows::is_system_versioned(&mut conn, &table.name).await? {
-                let why = "it is system-versioned, and would keep the rows as history".to_string();
-                let table = table.name.to_string();
-                return Err(PartitionError::UnsupportedPartitionChange { table, why }.into());
+        let affected = affected_rows(table, change);
+        let name = format!("partition job {} {}", catalog.cluster, job.id.0);
+        let each = affected
+            .keys()
+            .map(|shard| self.connect_to_delete(*shard, table, &name));
+        let mut conns = try_join_all(each).await?;
+        let position = |shard: &ShardId| job.shards.iter().position(|(s, _)| s == shard);
+        let positions: Option<Vec<_>> = affected.keys().map(position).collect();
+        let positions = positions.ok_or(DdlError::JobCancelled)?;
+        for at in &positions {
+            // This proves that this proxy owns the job, after any former owner's connection has ended. So
+            // nothing is deleted after a later owner has lifted the fence.
+            let deleting = job.sent(*at, "deleting rows");
+            self.record_progress(job, *at, deleting).await?;
+        }
+        let engine = self.expiry_engine(job.id, affected.keys().copied().collect());
+        let each = affected.iter().zip(&mut conns);
+        let each = each.map(|((shard, condition), conn)| {
+            let rows = ExpiringRows {
+                job: job.id,
+                table,
+                shard: *shard,
+                condition,
+            };
+            self.delete_rows(&engine, conn, rows)
+        });
+        if let Err(error) = self
+            .cancellable(try_join_all(each))
+            .await
+            .and_then(|done| done)
+        {
+            for (shard, conn) in affected.keys().zip(&conns) {
+                self.kill_statement(*shard, conn.thread_id).await;
             }
-            // The lock waits for a former owner's connection, and the proposal then proves that this proxy
-            // owns the job. So nothing is deleted after a later owner has lifted the fence.
-            let name = format!("partition job {} {}", catalog.cluster, job.id.0);
-            self.retry_on_locks(async || Ok(conn.get_lock(&name, 1).await?.then_some(())))
-                .await?;
-            let deleting = job.sent(at, "deleting rows");
-            self.record_progress(job, at, deleting).await?;
-            let deleted = self.delete_rows(job.id, &mut conn, table, &condition).await;
-            if deleted.is_err() {
-                self.kill_statement(shard, conn.thread_id).await;
-            }
-            deleted?;
+            return Err(error);
+        }
+        for at in positions {
             self.record_progress(job, at, ShardProgress::Done).await?;
         }
         Ok(())
+    }
+
+    /// Opens the only connection that deletes the job's rows on a shard: it holds the named lock `name`.
+    async fn connect_to_delete(
+        &self,
+        shard: ShardId,
+        table: &Table,
+        name: &str,
+    ) -> Result<ServerConn, ExecError> {
+        let mut conn = self.connect_for_rows(shard).await?;
+        if rows::is_system_versioned(&mut conn, &table.name).await? {
+            let why = "it is system-versioned, and would keep the rows as history".to_string();
+            let table = table.name.to_string();
+            return Err(PartitionError::UnsupportedPartitionChange { table, why }.into());
+        }
+        self.retry_on_locks(async || Ok(conn.get_lock(name, 1).await?.then_some(())))
+            .await?;
+        Ok(conn)
     }
 
     /// Stops a DELETE that the server would otherwise complete after a cancellation has lifted the fence.
@@ -253,43 +283,6 @@ impl DdlExecutor<'_> {
             let kill = shard::kill_query(&login, thread_id);
             // A later attempt waits for the connection's named lock instead.
             let _ = tokio::time::timeout(DDL_TIMEOUT, kill).await;
-        }
-    }
-
-    async fn delete_rows(
-        &self,
-        job: JobId,
-        conn: &mut ServerConn,
-        table: &Table,
-        condition: &str,
-    ) -> Result<(), ExecError> {
-        let mut delete = ChunkedDelete::new(conn, table, condition).await?;
-        let mut passes = 0;
-        loop {
-            let state = self
-                .worker
-                .shared
-                .catalog()
-                .jobs
-                .get(&job)
-                .map(|job| job.state);
-            if !matches!(state, Some(JobState::Foreground | JobState::Background)) {
-                return Err(DdlError::JobCancelled.into());
-            }
-            let started = Instant::now();
-            if self
-                .retry_on_locks(async || delete.next(conn).await.map(Some))
-                .await?
-            {
-                // Replicas and clients get half of the time.
-                tokio::time::sleep(started.elapsed().min(CHUNK_PAUSE_MAX)).await;
-                continue;
-            }
-            passes += 1;
-            let is_refilled = passes >= PASSES_MAX && self.is_written_by_trigger(&table.name);
-            if is_refilled || !self.has_settled_rows(conn, &table.name, condition).await? {
-                return Ok(());
-            }
         }
     }
 

@@ -7,7 +7,7 @@
 
 use super::{Cutover, collect_results, run_on_all};
 use crate::ReshardError;
-use crate::backfill::checkpoint::{Checkpoint, commit_probe};
+use crate::backfill::checkpoint::Checkpoint;
 use crate::backfill::copy_stream::{check_streams, pause_streams};
 use crate::backfill::row_count::measure;
 use crate::backfill::row_diff::{Checksum, checksum};
@@ -15,6 +15,7 @@ use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::row_move_plan::MoveSize;
 use crate::server::connections::{Role, Servers};
+use bulk::commit_probe;
 use catalog::{Catalog, ShardId};
 use errors::number::ER_DUP_ENTRY;
 use schema::insert_fence;
@@ -207,8 +208,8 @@ async fn move_out(
     for some in keys.chunks(NAMED_MAX) {
         let rows = table.verified_rows(&some.join(" OR "));
         let sql = format!(
-            "INSERT INTO {away} ({columns}) SELECT {columns} FROM {serving} FORCE INDEX (PRIMARY) \
-             WHERE {rows} FOR UPDATE"
+            "INSERT INTO {away} ({columns}) SELECT {columns} FROM {serving} {} WHERE {rows} FOR UPDATE",
+            table.key.index_hint()
         );
         conn.run(&sql).await?;
     }
@@ -247,8 +248,9 @@ async fn delete_serving_rows(
     copy: &str,
 ) -> Result<(), ReshardError> {
     let sql = format!(
-        "DELETE serving FROM {copy} AS moved STRAIGHT_JOIN {} AS serving FORCE INDEX (PRIMARY) ON {}",
+        "DELETE serving FROM {copy} AS moved STRAIGHT_JOIN {} AS serving {} ON {}",
         table.name.quoted(),
+        table.key.index_hint(),
         table.key.join_condition("moved", "serving")
     );
     Ok(conn.run(&sql).await.map(drop)?)

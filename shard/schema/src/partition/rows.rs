@@ -1,14 +1,9 @@
-//! Finds and deletes the rows of partitions on a shard, in short transactions.
+//! Finds the rows of partitions on a shard.
 
-use catalog::definition::Column;
 use catalog::temporal::DateTime;
 use catalog::{SameName, Table, TableName};
 use shard::{ServerConn, ShardError};
-use sql::ident::{quote_name, quote_names};
 use sql::literal::quote_string;
-
-/// The most rows that one transaction deletes.
-const CHUNK_ROWS: u64 = 1_000;
 
 /// READ COMMITTED locks no gaps, and releases the rows of other partitions at once. The short `wait_timeout`
 /// frees the named lock of a frozen proxy. Foreign keys must not cascade.
@@ -113,112 +108,13 @@ pub async fn has_rows(
     Ok(!first_column(conn, &sql).await?.is_empty())
 }
 
-/// Deletes the rows that satisfy a condition, chunk by chunk. A chunk that fails can be retried.
-pub struct ChunkedDelete {
-    table: String,
-    condition: String,
-    /// The primary key columns, while the table is scanned in their order. Without an index on the sharding
-    /// key, each chunk would otherwise read again all rows that stay.
-    scan_key: Option<Vec<String>>,
-    /// True once the variables `@low_*` hold the primary key up to which rows are deleted.
-    has_low: bool,
-}
-
-impl ChunkedDelete {
-    /// Chooses how to find the rows.
-    pub async fn new(
-        conn: &mut ServerConn,
-        table: &Table,
-        condition: &str,
-    ) -> Result<Self, ShardError> {
-        let is_leading = "SEQ_IN_INDEX = 1 AND SUB_PART IS NULL";
-        let leading = describe(conn, "COLUMN_NAME", "STATISTICS", is_leading, &table.name).await?;
-        let first = table.sharding().and_then(|s| s.key.first());
-        let is_indexed = first.is_some_and(|key| leading.iter().any(|c| c.is_name(&key.name)));
-        let is_ordered =
-            |name: &String| table.definition.column(name).is_some_and(sorts_as_variable);
-        let primary = table
-            .definition
-            .unique_keys
-            .iter()
-            .find(|k| k.name == "PRIMARY");
-        let primary = primary
-            .filter(|k| !is_indexed && k.partial.is_empty() && k.columns.iter().all(is_ordered));
-        Ok(Self {
-            table: table.name.quoted(),
-            condition: condition.to_string(),
-            scan_key: primary.map(|key| key.columns.clone()),
-            has_low: false,
-        })
-    }
-
-    /// Deletes the next chunk. Returns false if the statement, which waits for uncommitted rows, left none.
-    pub async fn next(&mut self, conn: &mut ServerConn) -> Result<bool, ShardError> {
-        let table = &self.table;
-        let mut condition = self.condition.clone();
-        let Some(key) = &self.scan_key else {
-            let sql = format!("DELETE FROM {table} WHERE {condition} LIMIT {CHUNK_ROWS}");
-            return Ok(delete(conn, &sql).await? == CHUNK_ROWS);
-        };
-        if self.has_low {
-            condition = format!("{condition} AND {}", compared(key, ">", "low"));
-        }
-        let high = Vec::from_iter((0..key.len()).map(|n| format!("@high_{n}"))).join(", ");
-        let columns = quote_names(key);
-        let skipped = CHUNK_ROWS - 1;
-        conn.run("SET @high_0 = NULL").await?;
-        let sql = format!(
-            "SELECT {columns} INTO {high} FROM {table} FORCE INDEX (PRIMARY) WHERE {condition} \
-             ORDER BY {columns} LIMIT {skipped}, 1"
-        );
-        conn.run(&sql).await?;
-        if conn.run("SELECT @high_0 IS NULL").await?.number() != Some(0) {
-            // The rest is less than a chunk.
-            self.scan_key = None;
-            return Ok(true);
-        }
-        let below = compared(key, "<", "high");
-        let sql = format!("DELETE FROM {table} WHERE {condition} AND {below} LIMIT {CHUNK_ROWS}");
-        let deleted = delete(conn, &sql).await?;
-        let advance = Vec::from_iter((0..key.len()).map(|n| format!("@low_{n} = @high_{n}")));
-        conn.run(&format!("SET {}", advance.join(", "))).await?;
-        self.has_low = true;
-        // The scan only saves time, so it ends if it makes no progress.
-        self.scan_key.take_if(|_| deleted == 0);
-        Ok(true)
-    }
-}
-
-/// Runs a DELETE, and returns the number of its rows.
-async fn delete(conn: &mut ServerConn, sql: &str) -> Result<u64, ShardError> {
-    Ok(conn
-        .run_write(sql)
-        .await?
-        .ok
-        .map_or(0, |ok| ok.affected_rows))
-}
-
-/// Returns true if a user variable with a value of the column compares in the column's order.
-fn sorts_as_variable(column: &Column) -> bool {
-    let kind = column.base_type();
-    [
-        "int",
-        "char",
-        "binary",
-        "decimal",
-        "date",
-        "datetime",
-        "timestamp",
-        "uuid",
-    ]
-    .iter()
-    .any(|suffix| kind.ends_with(suffix) && !kind.ends_with("point"))
-}
-
-/// The condition that the key is equal to the variables `@{prefix}_*`, or compares to them by `operator`.
-fn compared(key: &[String], operator: &str, prefix: &str) -> String {
-    let columns = key.iter().map(|name| quote_name(name)).enumerate();
-    columns.rev().fold("TRUE".to_string(), |rest, (n, column)| {
-        format!("({column} {operator} @{prefix}_{n} OR {column} = @{prefix}_{n} AND {rest})")
-    })
+/// Returns true if an index of the table begins with the first column of its sharding key.
+pub async fn is_sharding_key_indexed(
+    conn: &mut ServerConn,
+    table: &Table,
+) -> Result<bool, ShardError> {
+    let is_leading = "SEQ_IN_INDEX = 1 AND SUB_PART IS NULL";
+    let leading = describe(conn, "COLUMN_NAME", "STATISTICS", is_leading, &table.name).await?;
+    let first = table.sharding().and_then(|s| s.key.first());
+    Ok(first.is_some_and(|key| leading.iter().any(|c| c.is_name(&key.name))))
 }

@@ -1,29 +1,35 @@
 //! Builds SQL conditions on primary keys, for a row in a binlog event and for a chunk.
 
 use catalog::SameName;
-use catalog::definition::{Column, ForeignKey, TableDefinition};
+use catalog::definition::{Column, ForeignKey, TableDefinition, UniqueKey};
 use schema::collation_weights::charset_of;
 use sql::ident::quote_name;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use wire::binlog::FieldValue;
 
 /// A key value as a constant SQL expression.
-pub(crate) type Literal = String;
+pub type Literal = String;
 
-/// A condition that identifies one or more changed rows.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) enum ChangedRows {
-    /// The rows that match the condition, in the serving or the shadow table.
-    Row(Box<str>),
-    /// The rows whose shadow rows match the condition: the source may have changed the columns that it tests.
-    ByShadow(Box<str>),
-    /// Rows of this table and its descendants that only a verification finds.
-    Unknown,
+/// The key that identifies and orders rows: the primary key, or a unique key in its place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PrimaryKey {
+    /// The columns, in key order.
+    parts: Vec<KeyPart>,
+    /// The name of the index, unless it is the primary key or not known.
+    unique_index: Option<String>,
 }
 
-/// The columns of a primary key, in key order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PrimaryKey(Vec<KeyPart>);
+/// Returns a table's primary key or, if it has none, its shortest unique key of whole NOT NULL columns.
+pub fn identifying_key(table: &TableDefinition) -> Option<&UniqueKey> {
+    let identifies = |name: &String| {
+        let column = table.column(name);
+        column.is_some_and(|c| !c.nullable && c.generated.is_none() && PartKind::of(c).is_some())
+    };
+    let keys = table.unique_keys.iter();
+    let primary = keys.clone().find(|key| key.name == "PRIMARY");
+    let whole = keys.filter(|key| key.partial.is_empty() && key.columns.iter().all(identifies));
+    primary.or_else(|| whole.min_by_key(|key| (key.columns.len(), &key.name)))
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KeyPart {
@@ -231,20 +237,39 @@ fn padded_hex(bytes: &[u8], len: usize) -> String {
 }
 
 impl PrimaryKey {
-    /// Returns the table's primary key, or why it cannot identify rows.
-    pub(crate) fn of(table: &TableDefinition) -> Result<PrimaryKey, String> {
-        let primary = table.unique_keys.iter().find(|k| k.name == "PRIMARY");
-        let primary = primary.ok_or("it has no primary key: add one")?;
+    /// Returns the table's [`identifying_key`], or why it cannot identify rows.
+    pub fn of(table: &TableDefinition) -> Result<PrimaryKey, String> {
+        let primary = identifying_key(table).ok_or("it has no primary key: add one")?;
         if !primary.partial.is_empty() {
             return Err("its primary key includes a column prefix or an expression".to_string());
         }
         let parts = primary.columns.iter().map(|c| KeyPart::of(table, c, c));
-        let parts: Result<Vec<_>, _> = parts.collect();
-        parts.map(PrimaryKey)
+        Ok(PrimaryKey {
+            parts: parts.collect::<Result<_, _>>()?,
+            unique_index: (primary.name != "PRIMARY").then(|| primary.name.clone()),
+        })
+    }
+
+    fn of_parts(parts: Vec<KeyPart>) -> PrimaryKey {
+        PrimaryKey {
+            parts,
+            unique_index: None,
+        }
+    }
+
+    /// True if [`Self::of`] has found no primary key, but a unique key in its place.
+    pub fn is_substitute(&self) -> bool {
+        self.unique_index.is_some()
+    }
+
+    /// Returns the hint that makes a server use the index that [`Self::of`] has chosen.
+    pub fn index_hint(&self) -> String {
+        let index = self.unique_index.as_deref().map(quote_name);
+        format!("FORCE INDEX ({})", index.as_deref().unwrap_or("PRIMARY"))
     }
 
     /// Returns a column whose values the change log of a PostgreSQL shard does not show as a server would.
-    pub(crate) fn column_without_change_log(&self) -> Option<&str> {
+    pub fn column_without_change_log(&self) -> Option<&str> {
         let is_logged = |part: &&KeyPart| match &part.kind {
             PartKind::Signed
             | PartKind::Unsigned
@@ -255,7 +280,7 @@ impl PrimaryKey {
             PartKind::Text(charset, _) => charset.starts_with("utf8") || charset == "ascii",
             _ => false,
         };
-        self.0
+        self.parts
             .iter()
             .find(|part| !is_logged(part))
             .map(|part| &*part.name)
@@ -263,7 +288,7 @@ impl PrimaryKey {
 
     /// Returns the columns of any unique key, for reading it in chunks. Not all of them can be decoded from
     /// the binlog.
-    pub(crate) fn of_columns(columns: &[&Column]) -> Result<PrimaryKey, String> {
+    pub fn of_columns(columns: &[&Column]) -> Result<PrimaryKey, String> {
         let part = |(index, column): (usize, &&Column)| {
             let kind = match column.base_type() {
                 "time" => Some(PartKind::Temporal),
@@ -275,24 +300,21 @@ impl PrimaryKey {
             Ok(KeyPart { name, index, kind })
         };
         let parts: Result<Vec<_>, String> = columns.iter().enumerate().map(part).collect();
-        parts.map(PrimaryKey)
+        parts.map(Self::of_parts)
     }
 
     /// Returns the columns of a child table's foreign key, with the positions and types of the columns of
     /// `table` that they reference.
-    pub(crate) fn of_references(
-        table: &TableDefinition,
-        key: &ForeignKey,
-    ) -> Result<PrimaryKey, String> {
+    pub fn of_references(table: &TableDefinition, key: &ForeignKey) -> Result<PrimaryKey, String> {
         let pairs = key.columns.iter().zip(&key.referred);
         let parts = pairs.map(|(own, referred)| KeyPart::of(table, referred, own));
         let parts: Result<Vec<_>, _> = parts.collect();
-        parts.map(PrimaryKey)
+        parts.map(Self::of_parts)
     }
 
     /// Returns the key for conditions that also hold in a shadow table with other collations.
-    pub(crate) fn recollated(mut self) -> PrimaryKey {
-        for part in &mut self.0 {
+    pub fn recollated(mut self) -> PrimaryKey {
+        for part in &mut self.parts {
             if let PartKind::Text(charset, _) = &part.kind {
                 part.kind = PartKind::Recollated(charset.clone());
             }
@@ -301,8 +323,8 @@ impl PrimaryKey {
     }
 
     /// Returns an expression that shows a row's key to people.
-    pub(crate) fn shown_list(&self) -> String {
-        let shown = self.0.iter().map(|p| match p.kind {
+    pub fn shown_list(&self) -> String {
+        let shown = self.parts.iter().map(|p| match p.kind {
             PartKind::Bytes(_) => format!("CONCAT('0x', HEX({}))", p.name),
             _ => format!("CONVERT({} USING utf8mb4)", p.name),
         });
@@ -310,16 +332,16 @@ impl PrimaryKey {
     }
 
     /// Returns the positions of the key columns in ascending order, as in binlog events.
-    pub(crate) fn logged_columns(&self) -> Vec<usize> {
-        let mut all: Vec<_> = self.0.iter().map(|p| p.index).collect();
+    pub fn logged_columns(&self) -> Vec<usize> {
+        let mut all: Vec<_> = self.parts.iter().map(|p| p.index).collect();
         all.sort_unstable();
         all
     }
 
     /// Builds the condition for one row from values in the order of [`Self::logged_columns`].
-    pub(crate) fn condition(&self, logged: &[FieldValue<'_>]) -> Option<String> {
+    pub fn condition(&self, logged: &[FieldValue<'_>]) -> Option<String> {
         let order = self.logged_columns();
-        let parts = self.0.iter().map(|p| {
+        let parts = self.parts.iter().map(|p| {
             let at = order.iter().position(|i| *i == p.index)?;
             let literal = p.kind.literal_from_binlog(*logged.get(at)?)?;
             Some(p.kind.equals(&p.name, &literal))
@@ -329,43 +351,47 @@ impl PrimaryKey {
     }
 
     /// Builds the condition for one row from literals in key order.
-    pub(crate) fn condition_of(&self, literals: &[Literal]) -> String {
-        let parts = self.0.iter().zip(literals);
+    pub fn condition_of(&self, literals: &[Literal]) -> String {
+        let parts = self.parts.iter().zip(literals);
         let parts: Vec<_> = parts.map(|(p, l)| p.kind.equals(&p.name, l)).collect();
         format!("({})", parts.join(" AND "))
     }
 
     /// Returns the select list that reads a row's key.
-    pub(crate) fn select_list(&self) -> String {
-        let shown: Vec<_> = self.0.iter().map(|p| p.kind.select_list(&p.name)).collect();
+    pub fn select_list(&self) -> String {
+        let shown: Vec<_> = self
+            .parts
+            .iter()
+            .map(|p| p.kind.select_list(&p.name))
+            .collect();
         shown.join(", ")
     }
 
     /// Converts the values read with [`Self::select_list`] to literals.
-    pub(crate) fn literals(&self, shown: &[String]) -> Vec<Literal> {
-        let parts = self.0.iter().zip(shown);
+    pub fn literals(&self, shown: &[String]) -> Vec<Literal> {
+        let parts = self.parts.iter().zip(shown);
         parts.map(|(p, s)| p.kind.literal_from_result(s)).collect()
     }
 
     /// Returns the number of columns.
-    pub(crate) fn width(&self) -> usize {
-        self.0.len()
+    pub fn width(&self) -> usize {
+        self.parts.len()
     }
 
     /// Returns the column list for `ORDER BY`.
-    pub(crate) fn order(&self) -> String {
-        let names: Vec<_> = self.0.iter().map(|p| p.name.as_str()).collect();
+    pub fn order(&self) -> String {
+        let names: Vec<_> = self.parts.iter().map(|p| p.name.as_str()).collect();
         names.join(", ")
     }
 
     /// Builds the condition that joins two tables with this key, given their aliases.
-    pub(crate) fn join_condition(&self, left: &str, right: &str) -> String {
+    pub fn join_condition(&self, left: &str, right: &str) -> String {
         let equal = |p: &KeyPart| format!("{left}.{0} = {right}.{0}", p.name);
-        Vec::from_iter(self.0.iter().map(equal)).join(" AND ")
+        Vec::from_iter(self.parts.iter().map(equal)).join(" AND ")
     }
 
     /// Builds the condition for keys above `low`, up to and including `high`.
-    pub(crate) fn between(&self, low: Option<&[Literal]>, high: Option<&[Literal]>) -> String {
+    pub fn between(&self, low: Option<&[Literal]>, high: Option<&[Literal]>) -> String {
         let low = low.map(|l| self.compared(l, ">", ""));
         let high = high.map(|h| self.compared(h, "<", "="));
         let both: Vec<_> = low.into_iter().chain(high).collect();
@@ -379,12 +405,12 @@ impl PrimaryKey {
     /// Expands the comparison column by column: servers do not use an index for row comparisons.
     fn compared(&self, bound: &[Literal], than: &str, or_last: &str) -> String {
         let mut cases = Vec::new();
-        for n in 0..self.0.len().min(bound.len()) {
-            let equal = self.0[..n].iter().zip(bound);
+        for n in 0..self.parts.len().min(bound.len()) {
+            let equal = self.parts[..n].iter().zip(bound);
             let equal = equal.map(|(p, l)| format!("{} = {l} AND ", p.name));
-            let is_last = n + 1 == self.0.len();
+            let is_last = n + 1 == self.parts.len();
             let or = if is_last { or_last } else { "" };
-            let part = &self.0[n];
+            let part = &self.parts[n];
             let last = part
                 .kind
                 .compared(&part.name, &format!("{than}{or}"), &bound[n]);
@@ -397,7 +423,6 @@ impl PrimaryKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::definition::UniqueKey;
 
     fn table(columns: &[(&str, &str, &str)], primary: &[&str]) -> TableDefinition {
         let column = |(name, kind, collation): &(&str, &str, &str)| Column {

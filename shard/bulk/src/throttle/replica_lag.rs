@@ -1,21 +1,15 @@
 //! Measures replication lag for throttling: every copied row is also replicated.
 
-use crate::ReshardError;
-use crate::server::connections::Servers;
+use crate::ClusterShards;
 use catalog::ShardId;
-use shard::{ConnClass, Login, PrimaryTerm, ServerConn};
-use std::collections::BTreeMap;
+use shard::{ConnClass, Login, PrimaryTerm, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// How often a primary's replica list is refreshed.
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
-
-/// The replicas of a shard.
-struct ReplicaList {
-    at: Instant,
-    replicas: Vec<Replica>,
-}
+/// How long a replica may take to report its lag.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Replica {
     login: Login,
@@ -25,43 +19,45 @@ struct Replica {
     is_unreachable: bool,
 }
 
-/// Monitors the replicas of several shards.
-pub(crate) struct Replicas {
-    servers: Servers,
-    known: BTreeMap<ShardId, ReplicaList>,
+/// Monitors the replicas of one shard.
+pub(super) struct Replicas<'s> {
+    shards: &'s ClusterShards,
+    shard: ShardId,
+    known: Vec<Replica>,
+    listed_at: Option<Instant>,
+    /// The active replicas of the catalog at that time.
+    managed: Vec<(String, u16)>,
 }
 
-impl Replicas {
-    pub(crate) fn new(servers: Servers) -> Self {
-        let known = BTreeMap::new();
-        Self { servers, known }
-    }
-
-    /// Closes all connections.
-    pub(crate) fn clear(&mut self) {
-        self.known.clear();
+impl<'s> Replicas<'s> {
+    pub(super) fn new(shards: &'s ClusterShards, shard: ShardId) -> Self {
+        Self {
+            shards,
+            shard,
+            known: Vec::new(),
+            listed_at: None,
+            managed: Vec::new(),
+        }
     }
 
     /// Returns the address and lag in seconds of a replica that lags by more than `max_s`. `conn` is a
     /// connection to the primary. Unreachable and stopped replicas are ignored.
-    pub(crate) async fn find_lagging(
+    pub(super) async fn find_lagging(
         &mut self,
-        shard: ShardId,
         conn: &mut ServerConn,
         max_s: u32,
     ) -> Option<(String, u64)> {
-        let is_old = |l: &ReplicaList| l.at.elapsed() > LIST_INTERVAL;
-        if self.known.get(&shard).is_none_or(is_old) {
-            let listed = self.list(shard, conn).await;
-            let replicas = listed.unwrap_or_else(|error| {
+        let managed = self.shards.replicas(self.shard);
+        if managed != self.managed || self.listed_at.is_none_or(|at| at.elapsed() > LIST_INTERVAL) {
+            self.managed = managed;
+            self.known = self.list(conn).await.unwrap_or_else(|error| {
                 let shard = &conn.shard;
                 tracing::debug!(%shard, %error, "could not list replicas");
                 Vec::new()
             });
-            let at = Instant::now();
-            self.known.insert(shard, ReplicaList { at, replicas });
+            self.listed_at = Some(Instant::now());
         }
-        for replica in &mut self.known.get_mut(&shard)?.replicas {
+        for replica in &mut self.known {
             let lag = replica.lag_s().await;
             if let Some(lag) = lag.filter(|b| *b > u64::from(max_s)) {
                 let host = &replica.login.host;
@@ -72,29 +68,29 @@ impl Replicas {
         None
     }
 
-    /// Lists the replicas in the catalog or, if there are none, those that the primary reports.
-    async fn list(
-        &self,
-        shard: ShardId,
-        conn: &mut ServerConn,
-    ) -> Result<Vec<Replica>, ReshardError> {
-        let primary = self.servers.login(shard)?;
-        let managed = self.servers.replicas(shard);
-        if !managed.is_empty() {
+    /// Lists the active replicas in the catalog or, if it has no replica, those that the primary reports.
+    async fn list(&self, conn: &mut ServerConn) -> Result<Vec<Replica>, ShardError> {
+        let primary = self.shards.login(self.shard)?;
+        let catalog = self.shards.catalog();
+        if catalog
+            .shards
+            .get(&self.shard)
+            .is_some_and(|shard| !shard.replicas().is_empty())
+        {
             let at = |(host, port): &(String, u16)| Replica::at(&primary, host, *port);
-            return Ok(managed.iter().map(at).collect());
+            return Ok(self.managed.iter().map(at).collect());
         }
         let sql = if conn.version.contains("MariaDB") {
             "SHOW SLAVE HOSTS"
         } else {
             "SHOW REPLICAS"
         };
-        let listed = conn.run(sql).await?.text_rows()?;
+        let listed = conn.rows_of(sql).await?;
         // Jobs also read the binlog, with this account. Count its connections only if no other account has
         // any.
         let dumps = "SELECT DISTINCT SUBSTRING_INDEX(HOST, ':', 1), USER = SUBSTRING_INDEX(USER(), '@', 1) \
                      FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%' ORDER BY 2";
-        let mut from = conn.run(dumps).await?.text_rows()?;
+        let mut from = conn.rows_of(dumps).await?;
         let first = from.first().and_then(|r| r.get(1)).cloned();
         from.retain(|r| r.get(1) == first.as_ref());
         let mut out = Vec::new();
@@ -134,11 +130,11 @@ impl Replica {
         if self.is_unreachable {
             return None;
         }
-        match self.query_lag().await {
-            Ok(lag) => lag,
-            Err(error) => {
+        match tokio::time::timeout(QUERY_TIMEOUT, self.query_lag()).await {
+            Ok(Ok(lag)) => lag,
+            failure => {
                 let replica = &self.login;
-                tracing::debug!(?replica, %error, "could not read replication lag");
+                tracing::debug!(?replica, ?failure, "could not read replication lag");
                 self.conn = None;
                 self.is_unreachable = true;
                 None
@@ -147,7 +143,7 @@ impl Replica {
     }
 
     /// Returns the replication lag in seconds, excluding any configured delay.
-    async fn query_lag(&mut self) -> Result<Option<u64>, ReshardError> {
+    async fn query_lag(&mut self) -> Result<Option<u64>, ShardError> {
         let conn = match &mut self.conn {
             Some(conn) => conn,
             free => {
@@ -160,7 +156,7 @@ impl Replica {
         } else {
             "SHOW REPLICA STATUS"
         };
-        let (columns, rows) = conn.run(sql).await?.rows()?;
+        let (columns, rows) = conn.run(sql).await?.rows().map_err(|e| conn.broken(e))?;
         let number = |names: [&str; 2]| {
             let at = columns.iter().position(|c| names.contains(&&*c.name))?;
             let cell = rows.first()?.get(at)?.as_deref()?;

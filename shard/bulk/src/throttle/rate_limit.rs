@@ -1,13 +1,11 @@
-//! Limits on the backfill of a job: concurrent streams, rows per second and working time.
+//! Limits on the passes of a job: concurrent streams, rows per second and working time.
 
 use std::cell::Cell;
 use std::time::Duration;
 
-/// Limits how many streams of a job copy a chunk at the same time.
+/// Limits how many parts process a chunk at the same time.
 #[derive(Default)]
 pub(crate) struct StreamLimiter {
-    /// 0 means unlimited.
-    pub max: Cell<u16>,
     running: Cell<u16>,
 }
 
@@ -15,9 +13,8 @@ pub(crate) struct StreamLimiter {
 pub(crate) struct StreamPermit<'s>(&'s StreamLimiter);
 
 impl StreamLimiter {
-    /// Returns a permit; `None` while the limit is reached.
-    pub(crate) fn begin(&self) -> Option<StreamPermit<'_>> {
-        let max = self.max.get();
+    /// Returns a permit; `None` while `max` streams run, unless that is 0.
+    pub(crate) fn begin(&self, max: u16) -> Option<StreamPermit<'_>> {
         let running = self.running.get();
         (max == 0 || running < max).then(|| {
             self.running.set(running + 1);
@@ -49,14 +46,13 @@ mod tests {
     #[test]
     fn a_stream_limit_applies_once_it_is_set() {
         let limiter = StreamLimiter::default();
-        let first = limiter.begin();
-        let second = limiter.begin();
+        let first = limiter.begin(0);
+        let second = limiter.begin(0);
         assert!(first.is_some() && second.is_some());
-        limiter.max.set(1);
         drop(first);
-        assert!(limiter.begin().is_none());
+        assert!(limiter.begin(1).is_none());
         drop(second);
-        assert!(limiter.begin().is_some());
+        assert!(limiter.begin(1).is_some());
     }
 
     #[test]

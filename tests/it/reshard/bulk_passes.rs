@@ -1,0 +1,179 @@
+//! Passes over whole tables: bounded chunks, resumption, and the split of a shard.
+
+use super::{counts, finish, jobs, run, start, wait};
+use crate::harness::cluster::{Cluster, connect};
+use crate::harness::configured::servers_of;
+use crate::harness::wait::eventually;
+use crate::operation::shardctl::{ctl_ok, refused};
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+async fn number(conn: &mut Conn, sql: &str) -> u64 {
+    conn.query_first(sql).await.unwrap().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn verification_resumes_in_bounded_chunks_and_remembers_a_difference() {
+    let cluster = Cluster::start("bulk-verify", 2, &[]);
+    let table = "CREATE TABLE m.t (id INT PRIMARY KEY, v INT) SHARD BY RANGE (id) (\
+                 PARTITION a VALUES LESS THAN (10) ON s1, PARTITION b VALUES LESS THAN (60010) ON s2, \
+                 PARTITION c VALUES LESS THAN (MAXVALUE) ON s1)";
+    run(
+        &mut connect(cluster.port).await,
+        &["CREATE DATABASE m", table],
+    )
+    .await;
+    let mut s1 = connect(cluster.shard_port).await;
+    let mut s2 = connect(servers_of(&cluster, 2)[1].port).await;
+    run(
+        &mut s1,
+        &["INSERT INTO m.t SELECT seq, 0 FROM m.seq_60010_to_66009"],
+    )
+    .await;
+    run(
+        &mut s2,
+        &["INSERT INTO m.t SELECT seq, 0 FROM m.seq_10_to_60009"],
+    )
+    .await;
+    let slowly = [
+        "reshard",
+        "start",
+        "--no-wait",
+        "--rows-per-second",
+        "1",
+        "--rule",
+        "m.t",
+        "HASH (id) ON (s1)",
+    ];
+    ctl_ok(&cluster, &slowly);
+    wait(&cluster, "the first chunks", |jobs| {
+        jobs[0]["tables"][0]["copied"] == 10_000
+    });
+    let shadow: Option<String> = s1
+        .query_first("SHOW TABLES FROM shardwright_move")
+        .await
+        .unwrap();
+    let damage = format!(
+        "UPDATE shardwright_move.{} SET v = 1 WHERE id = 77",
+        shadow.unwrap()
+    );
+    let record = "CREATE TRIGGER shardwright_sys.record AFTER INSERT ON shardwright_sys.reshard FOR EACH ROW \
+                  INSERT INTO shardwright_move.saved SELECT NEW.copied_rows FROM DUAL \
+                  WHERE NEW.table_id >> 56 = 1 AND (NEW.copied_rows < 30000 OR GET_LOCK('hold', 600))";
+    let log = "CREATE TABLE shardwright_move.saved (verified INT)";
+    run(&mut s1, &[&damage, log, record, "DO GET_LOCK('hold', 0)"]).await;
+    let job = jobs(&cluster)[0]["job"].to_string();
+    ctl_ok(
+        &cluster,
+        &["reshard", "set", &job, "--rows-per-second", "0"],
+    );
+    let held = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
+    eventually("half of the rows are verified", async || {
+        number(&mut s1, held).await > 0
+    })
+    .await;
+    let cluster = cluster.kill_and_start(2);
+    // The restart may have ended the session that holds the lock.
+    let _ = s1.query_drop("DO RELEASE_LOCK('hold')").await;
+    ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
+    wait(&cluster, "the difference blocks the cutover", |jobs| {
+        assert_ne!(jobs[0]["phase"], "cut_over");
+        jobs[0]["last_error"]
+            .as_str()
+            .is_some_and(|error| error.contains("`id` = 77"))
+    });
+    let mut s1 = connect(cluster.shard_port).await;
+    let saved: Vec<u64> = s1
+        .query("SELECT verified FROM shardwright_move.saved")
+        .await
+        .unwrap();
+    assert_eq!(saved.last(), Some(&66_000));
+    assert!(saved[0] <= 20_000, "{saved:?}");
+    assert!(
+        saved.is_sorted(),
+        "the verification has started again: {saved:?}"
+    );
+    cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_split_touches_two_shards_and_keeps_tables_colocated() {
+    let cluster = Cluster::start("bulk-split", 3, &[]);
+    let mut c = connect(cluster.port).await;
+    let rows = Vec::from_iter((1..=900).map(|id| format!("({id}, 0)"))).join(", ");
+    let setup = [
+        "CREATE DATABASE m",
+        "USE m",
+        "CREATE TABLE account (id INT PRIMARY KEY, v INT) SHARD BY HASH (id) ON (s1, s2)",
+        "CREATE TABLE total (id INT NOT NULL, v INT, UNIQUE KEY by_id (id)) SHARD BY HASH (id) ON (s1, s2)",
+        "CREATE TRIGGER sum AFTER UPDATE ON account FOR EACH ROW \
+         UPDATE total SET v = v + NEW.v WHERE id = NEW.id",
+        &format!("INSERT INTO account VALUES {rows}"),
+        &format!("INSERT INTO total VALUES {rows}"),
+    ];
+    run(&mut c, &setup).await;
+    let plan = ctl_ok(&cluster, &["reshard", "plan", "--spread"]);
+    assert!(
+        plan.contains("are copied to move") && plan.contains("--split s1 s3"),
+        "{plan}"
+    );
+    refused(
+        &cluster,
+        &["reshard", "plan", "--split", "s1", "s1"],
+        "another shard",
+    );
+    let before = counts(&cluster, 2, "m.account").await;
+    ctl_ok(&cluster, &["reshard", "start", "--split", "s1", "s3"]);
+    run(&mut c, &["UPDATE account SET v = 1"]).await;
+    let mut s2 = connect(servers_of(&cluster, 3)[1].port).await;
+    let shadows =
+        "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shardwright_move'";
+    assert_eq!(number(&mut s2, shadows).await, 0);
+    ctl_ok(
+        &cluster,
+        &["reshard", "cutover", &jobs(&cluster)[0]["job"].to_string()],
+    );
+    finish(&cluster);
+    let after = counts(&cluster, 3, "m.account").await;
+    assert!(
+        after[1] == before[1] && after[2] > before[0] / 3,
+        "{after:?}"
+    );
+    let later = [
+        "UPDATE account SET v = 2",
+        "CREATE TABLE child (id INT PRIMARY KEY, v INT, FOREIGN KEY (id) REFERENCES account (id)) \
+         SHARD BY HASH (id)",
+        &format!("INSERT INTO child VALUES {rows}"),
+    ];
+    run(&mut c, &later).await;
+    assert_eq!(number(&mut c, "SELECT SUM(v) FROM total").await, 3 * 900);
+    assert_eq!(counts(&cluster, 3, "m.child").await, after);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn large_rows_are_copied_in_chunks_of_bounded_size() {
+    let cluster = Cluster::start("bulk-large", 2, &[]);
+    let table = "CREATE TABLE m.t (id INT PRIMARY KEY, v LONGBLOB) SHARD BY HASH (id) ON (s1)";
+    run(
+        &mut connect(cluster.port).await,
+        &["CREATE DATABASE m", table],
+    )
+    .await;
+    let fill = "INSERT INTO m.t SELECT seq, REPEAT('x', 2 << 20) FROM m.seq_1_to_20";
+    run(&mut connect(cluster.shard_port).await, &[fill]).await;
+    let rule = ["--rule", "m.t", "HASH (id) ON (s2)"];
+    let slowly = ["reshard", "start", "--no-wait", "--rows-per-second", "1"];
+    ctl_ok(&cluster, &[&slowly[..], &rule].concat());
+    wait(&cluster, "a chunk of 16 MiB", |jobs| {
+        jobs[0]["tables"][0]["copied"] == 8
+    });
+    finish(&cluster);
+    start(&cluster, &rule);
+    let mut s2 = connect(servers_of(&cluster, 2)[1].port).await;
+    assert_eq!(
+        number(&mut s2, "SELECT SUM(LENGTH(v)) FROM m.t").await,
+        40 << 20
+    );
+    cluster.stop();
+}
