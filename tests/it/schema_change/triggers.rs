@@ -300,8 +300,10 @@ async fn triggers_survive_resharding() {
         .unwrap();
     assert!(grown.status.success(), "{grown:?}");
     assert_eq!(on_shards(&cluster, 3, "tr").await[2].len(), 4);
-    let spread = ["reshard", "start", "--auto", "--spread"];
-    refused(&cluster, &spread, "trigger sees");
+    // The trigger's tables may move together, but not apart.
+    ctl_ok(&cluster, &["reshard", "plan", "--spread"]);
+    let apart = ["reshard", "start", "--rule", "tr.seen", "SINGLE ON s1"];
+    refused(&cluster, &apart, "trigger sees");
     run(&mut c, &["DROP TRIGGER sees"]).await;
     assert_eq!(on_shards(&cluster, 3, "tr").await, vec![all[0].clone(); 3]);
     assert_triggers_fire(&mut c, 200).await;
