@@ -4,25 +4,21 @@
 //! rows that differ are also copied again.
 
 mod chunks;
+mod pass;
+
+pub(crate) use pass::VerifyPass;
 
 use crate::ReshardError;
 use crate::backfill::collisions;
-use crate::backfill::copy_stream::{SharedState, StreamStates};
+use crate::backfill::copy_stream::SharedState;
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, recheck};
-use crate::model::table_names::Layout;
 use crate::server::connections::{Role, ShardConns};
 use bulk::{BulkPart, BulkPass, PartId, clear_checkpoints};
 use catalog::ShardId;
 use chunks::{ListedCopy, TableComparison};
+use pass::recheck_pauses;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
-use supervisor::Backoff;
-
-/// How often mismatches are rechecked before they count as different.
-const RECHECK_ROUNDS: u32 = 10;
-/// Pause between two rechecks.
-const RECHECK_PAUSE: Duration = Duration::from_millis(300);
 
 /// Compares a job's serving and shadow tables over dedicated connections.
 pub(crate) struct Verifier {
@@ -70,20 +66,7 @@ pub(crate) enum VerifyFrom {
     Start,
 }
 
-/// A verification of all rows, table by table: parents are repaired before their children.
-pub(crate) struct VerifyPass {
-    pub shared: Rc<SharedState>,
-    pub streams: StreamStates,
-}
-
 impl VerifyPass {
-    /// Returns the shard that stores the checkpoints. The rollback window has none.
-    fn store(&self) -> Option<ShardId> {
-        let source = self.streams.keys().next();
-        let source = source.filter(|_| self.shared.checkpoint.serving == Layout::Old)?;
-        Some(self.shared.checkpoint_source(*source).store)
-    }
-
     /// Returns the rows that still differ at the end, possibly because they change constantly.
     pub(crate) async fn run(self, from: VerifyFrom) -> Result<BTreeSet<Mismatch>, ReshardError> {
         let mut verifier = Verifier::new(self.shared.clone());
@@ -173,23 +156,4 @@ impl VerifyPass {
         }
         Ok(())
     }
-
-    /// Fails if there are too many mismatches.
-    async fn limit(&self, mismatches: &BTreeSet<Mismatch>) -> Result<(), ReshardError> {
-        let Some((n, row)) = mismatches
-            .first()
-            .filter(|_| mismatches.len() > MISMATCHES_MAX)
-        else {
-            return Ok(());
-        };
-        collisions::check(&self.shared, &self.streams, mismatches).await?;
-        Err(ReshardError::new(format!(
-            "more than {MISMATCHES_MAX} rows differ; for example, {}",
-            self.shared.tables[*n].mismatch_message(row)
-        )))
-    }
-}
-
-fn recheck_pauses() -> supervisor::Retries {
-    Backoff::fixed(RECHECK_PAUSE).attempts(RECHECK_ROUNDS + 1)
 }

@@ -40,7 +40,7 @@ use sql::Flavor;
 use sql::shard_by::{Rule, ShardBy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use table_groups::{enabled_shards, groups, moves_for_function, names, table_named};
+use table_groups::{enabled_shards, groups, moves_for_function, names, shard_id, table_named};
 use views::with_views;
 
 /// Direct clients get errors during a cutover attempt, so one long attempt is better than several short ones.
@@ -441,11 +441,6 @@ fn cross_engine_tables(
         }
     }
     Ok(out)
-}
-
-fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
-    let unknown = || rule::unknown_shard(catalog, name).to_string();
-    Ok(catalog.shard_named(name).ok_or_else(unknown)?.id)
 }
 
 /// Plans moving `what` (a partition or a slot range) of the table group of `table` to another shard.

@@ -29,7 +29,6 @@ use crate::server::primaries::Primaries;
 use bulk::BulkEngine;
 use bulk::primary_key::Literal;
 use catalog::{ShardId, TableName};
-use chunks::backfill_parts;
 use shard::{BinlogPosition, ResumePoint};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -245,7 +244,7 @@ impl CopyStream {
             shared.needs_verification.set(true);
         }
         let mut is_backfilled = true;
-        for (_, part) in backfill_parts(&shared, source) {
+        for (_, part) in shared.backfill_parts(source) {
             is_backfilled =
                 is_backfilled && bulk::is_complete(conn, shared.checkpoint.job, part.id).await?;
         }

@@ -1,6 +1,6 @@
 //! Compares one part of a table with its shadow tables, as a pass of the bulk engine.
 
-use super::{VerifyPass, recheck_pauses};
+use super::pass::{VerifyPass, recheck_pauses};
 use crate::ReshardError;
 use crate::backfill::copy_stream::CopyStream;
 use crate::backfill::row_diff::{Checksums, MISMATCHES_MAX, Mismatch, RowDiff};

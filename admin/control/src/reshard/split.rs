@@ -1,7 +1,6 @@
 //! Plans the split of a shard, and compares the rows that a job copies with those that it moves.
 
-use super::shard_id;
-use super::table_groups::{enabled_shards, groups, moves_for_function, names};
+use super::table_groups::{enabled_shards, groups, moves_for_function, names, shard_id};
 use admin_types::reshard::ReshardOperation;
 use catalog::hash_layout::{slot_owners, split_shard};
 use catalog::reshard::{NewReshard, TableMove};

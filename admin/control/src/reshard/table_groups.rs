@@ -2,6 +2,7 @@
 
 use catalog::reshard::TableMove;
 use catalog::{Catalog, Function, GroupId, Placement, ShardId, Sharding, Table};
+use schema::rule;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,6 +16,11 @@ pub(super) fn enabled_shards(catalog: &Catalog, except: &[ShardId]) -> Vec<Shard
     let all = catalog.shards.values();
     let all = all.filter(|s| !s.disabled && !except.contains(&s.id));
     all.map(|s| s.id).collect()
+}
+
+pub(super) fn shard_id(catalog: &Catalog, name: &str) -> Result<ShardId, String> {
+    let unknown = || rule::unknown_shard(catalog, name).to_string();
+    Ok(catalog.shard_named(name).ok_or_else(unknown)?.id)
 }
 
 /// Resolves DATABASE.TABLE; either part may contain dots.

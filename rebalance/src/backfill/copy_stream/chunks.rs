@@ -13,29 +13,28 @@ use catalog::{Capability, ShardId};
 use shard::ServerConn;
 use std::time::Duration;
 
-/// Returns the tables that a source has to backfill. In the rollback window they start out complete.
-pub(super) fn backfill_parts(
-    shared: &SharedState,
-    source: ShardId,
-) -> Vec<(&MovingTable, BulkPart)> {
-    let is_copied = |table: &&MovingTable| {
-        shared.checkpoint.serving == Layout::Old && table.sources.contains(&source)
-    };
-    let part = |table: &MovingTable| BulkPart {
-        id: PartId::of(BulkPass::Backfill, table.id),
-        shard: source,
-        job: Some(shared.checkpoint.job),
-        sized_like: None,
-    };
-    let tables = shared.tables.iter().filter(is_copied);
-    tables.map(|table| (table, part(table))).collect()
+impl SharedState {
+    /// Returns the tables that a source has to backfill. In the rollback window they start out complete.
+    pub(super) fn backfill_parts(&self, source: ShardId) -> Vec<(&MovingTable, BulkPart)> {
+        let is_copied = |table: &&MovingTable| {
+            self.checkpoint.serving == Layout::Old && table.sources.contains(&source)
+        };
+        let part = |table: &MovingTable| BulkPart {
+            id: PartId::of(BulkPass::Backfill, table.id),
+            shard: source,
+            job: Some(self.checkpoint.job),
+            sized_like: None,
+        };
+        let tables = self.tables.iter().filter(is_copied);
+        tables.map(|table| (table, part(table))).collect()
+    }
 }
 
 impl CopyStream {
     /// Copies the rows that no checkpoint covers, table by table.
     pub(super) async fn backfill(&mut self) -> Result<(), ReshardError> {
         let shared = self.shared.clone();
-        for (table, part) in backfill_parts(&shared, self.source) {
+        for (table, part) in shared.backfill_parts(self.source) {
             let mut worker = TableBackfill {
                 stream: self,
                 table,
