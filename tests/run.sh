@@ -82,6 +82,7 @@ failover       100 failovers on MariaDB, lost zones, and the other tests of repl
 failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 self-healing   46 kinds of fault on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
+size           every job on 10 million rows, and every pass through kills, on MariaDB and MySQL 8.4 (needs micromamba)
 migration      the migration guide on MySQL 8.4: replay, move, go back and move again (needs micromamba)
 stream         a plain replica and Debezium follow the change stream through faults; then its cases
 stream-mysql   the same on MySQL 8.4 (needs micromamba)
@@ -116,6 +117,11 @@ soak_part() {
     large-cluster)
       make install-test-tools && cargo build --profile quickstart &&
         tests/large_cluster.py "$target/quickstart" ;;
+    size)
+      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && cargo build --release &&
+        tests/size.py "$target/release" interruptions &&
+        tests/size.py "$target/release" jobs --rows 10000000 &&
+        tests/size.py "$target/release" jobs --rows 10000000 --mysql "$target/mysql-8.4" ;;
     migration)
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 &&
         tests/migration.py "$target/debug" "$target/mysql-8.4" &&

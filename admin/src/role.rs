@@ -28,6 +28,7 @@ pub(crate) fn required_for_command(command: &AdminCommand, catalog: &Catalog) ->
             if is_operator_job(JobId(*job), catalog) => AccessRole::Operator,
         AdminCommand::Replication(
             ReplicationCommand::Switchover { .. }
+            | ReplicationCommand::VerifyInstance { .. }
             | ReplicationCommand::EvacuateZone { .. }
             | ReplicationCommand::Failover {
                 accept_data_loss: false,

@@ -1,5 +1,6 @@
 //! The errors of backup and restore.
 
+use crate::manifest::StoredFile;
 use ha::server::InstanceError;
 use ha::snapshot::SnapshotError;
 use meta_client::MetaError;
@@ -41,6 +42,13 @@ impl BackupError {
 
 pub(crate) fn failed(error: impl ToString) -> BackupError {
     BackupError::Failed(error.to_string())
+}
+
+pub(crate) fn malformed(file: &StoredFile) -> BackupError {
+    BackupError::Damaged {
+        path: file.path.clone(),
+        why: "is malformed",
+    }
 }
 
 pub(crate) fn refused<T>(why: impl ToString) -> Result<T, BackupError> {

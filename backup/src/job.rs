@@ -5,6 +5,7 @@ mod base_copy;
 mod binlog_checks;
 mod context;
 mod cut;
+mod logical_copy;
 mod manifest_writer;
 mod physical_copy;
 mod postgres;
@@ -14,12 +15,11 @@ mod segment;
 
 pub use context::{BackupConfig, BackupContext};
 
-use crate::error::BackupError;
+use crate::error::{BackupError, refused};
 use crate::maintenance;
 use crate::manifest::ManifestKind;
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
-use base_copy::BaseCopySource;
 use catalog::backup::{BackupJob, BackupOptions, BackupTask};
 use catalog::{Command, JobLease};
 use context::{AUDIT_USER, JobContext};
@@ -35,6 +35,7 @@ use tokio::sync::{mpsc, oneshot};
 const ATTEMPTS_MAX: u32 = 6;
 /// The pause after the first failed attempt; it doubles.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(16);
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of jobs that can wait for the thread to accept them.
 const QUEUE_MAX: usize = 16;
@@ -132,10 +133,10 @@ async fn report_progress(cx: &JobContext) {
 }
 
 async fn with_retries(cx: &JobContext, job: &BackupJob) -> Result<(), BackupError> {
-    let mut backoff = Backoff::doubling(RETRY_DELAY, RETRY_DELAY * (1 << (ATTEMPTS_MAX - 1)));
+    let mut backoff = Backoff::doubling(RETRY_DELAY, RETRY_DELAY_MAX);
     let mut number = 0;
     loop {
-        let Err(error) = attempt(cx, job, number).await else {
+        let Err(error) = attempt(cx, job).await else {
             return Ok(());
         };
         cx.report_error(&error.to_string()).await;
@@ -149,7 +150,7 @@ async fn with_retries(cx: &JobContext, job: &BackupJob) -> Result<(), BackupErro
     }
 }
 
-async fn attempt(cx: &JobContext, job: &BackupJob, number: u32) -> Result<(), BackupError> {
+async fn attempt(cx: &JobContext, job: &BackupJob) -> Result<(), BackupError> {
     let repository = Repository::open(&job.destination).await?;
     match &job.task {
         BackupTask::Create {
@@ -161,13 +162,7 @@ async fn attempt(cx: &JobContext, job: &BackupJob, number: u32) -> Result<(), Ba
             } else {
                 ManifestKind::Manual
             };
-            // A replica that fails again and again must not prevent backups.
-            let source = if number < ATTEMPTS_MAX / 2 {
-                BaseCopySource::PreferReplica
-            } else {
-                BaseCopySource::Primary
-            };
-            create(cx, &repository, kind, *options, source).await
+            create(cx, &repository, kind, *options).await
         }
         BackupTask::Verify { backup, .. } => {
             maintenance::verify(&repository, backup.as_deref(), &cx.progress).await
@@ -182,7 +177,6 @@ async fn create(
     repository: &Repository,
     kind: ManifestKind,
     options: BackupOptions,
-    source: BaseCopySource,
 ) -> Result<(), BackupError> {
     cx.check_repository(repository).await?;
     cx.progress.begin("starting");
@@ -197,9 +191,19 @@ async fn create(
     }
     let mut writer = ManifestWriter::new(repository, kind, cx.shared.shards.flavor().mariadb)?;
     cx.unfinished.set(Some(writer.files.manifest.clone()));
-    let point = Recorder::new(cx, options.method, source)
-        .record(&mut writer)
-        .await?;
+    let mut recorder = Recorder::new(cx, options.method);
+    let mut retries = Backoff::doubling(RETRY_DELAY, RETRY_DELAY_MAX).attempts(ATTEMPTS_MAX);
+    let point = loop {
+        // The recorder keeps its base copies, which another attempt of the job would repeat.
+        let error = match recorder.record(&mut writer).await {
+            Err(error @ BackupError::Failed(_)) => error,
+            recorded => break recorded?,
+        };
+        cx.report_error(&error.to_string()).await;
+        if !retries.wait().await {
+            return refused(error);
+        }
+    };
     // Whether an interrupted write of the manifest has succeeded is unknown.
     cx.unfinished.set(None);
     writer.publish(point).await?;

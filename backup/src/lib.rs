@@ -17,10 +17,12 @@ pub mod manifest;
 pub mod overview;
 pub mod postgres;
 mod progress;
+mod replica_source;
 pub mod repository;
 pub mod restore;
 pub mod restore_points;
 
 pub use error::BackupError;
 pub use progress::TransferProgress;
+pub use replica_source::latest_dump;
 pub use repository::Repository;

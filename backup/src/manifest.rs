@@ -2,11 +2,12 @@
 //!
 //! A manifest is written after the files that it names, so whatever has a manifest is complete.
 
-use catalog::ShardId;
 use catalog::backup::BackupMethod;
+use catalog::{ShardId, TableName};
 use serde::{Deserialize, Serialize};
 use shard::GtidSet;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 /// The longest time between two restore points of one recoverable window, in milliseconds.
 pub const WINDOW_GAP_MS: u64 = 60_000;
@@ -36,6 +37,74 @@ pub struct BaseCopy {
     pub is_postgres: bool,
     /// The content, in order.
     pub files: Vec<StoredFile>,
+    /// Which of `files` have only rows. Each can be loaded on its own, once those before the range are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub row_files: Option<Range<usize>>,
+    /// The tables for which a restore considers building the indexes after the rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub large_tables: Vec<LargeTable>,
+    /// Set if a MariaDB replica can start from this copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica_supplement: Option<ReplicaSupplement>,
+    /// The shard's count of [divergences](catalog::shard::ReplicationState::divergences) before the copy.
+    #[serde(default)]
+    pub divergences: u32,
+}
+
+/// A table of a logical copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LargeTable {
+    /// Its name.
+    pub name: TableName,
+    /// The approximate size of its rows.
+    pub bytes: u64,
+}
+
+/// What a replica loads in place of a logical copy's accounts, routines and events.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaSupplement {
+    /// The statements, in order.
+    pub files: Vec<StoredFile>,
+    /// The approximate size of the whole copy's statements.
+    pub copy_bytes: u64,
+}
+
+/// The files of a logical copy, in the three parts of a [dump](ha::snapshot).
+pub(crate) struct DumpParts<'b> {
+    pub head: &'b [StoredFile],
+    pub rows: &'b [StoredFile],
+    pub tail: &'b [StoredFile],
+}
+
+impl BaseCopy {
+    /// Divides the files. Earlier versions wrote one sequence, which is all head.
+    pub(crate) fn parts(&self) -> DumpParts<'_> {
+        let divided = self.row_files.clone().and_then(|rows| {
+            Some(DumpParts {
+                head: self.files.get(..rows.start)?,
+                tail: self.files.get(rows.end..)?,
+                rows: self.files.get(rows)?,
+            })
+        });
+        divided.unwrap_or(DumpParts {
+            head: &self.files,
+            rows: &[],
+            tail: &[],
+        })
+    }
+
+    fn all_files(&self) -> impl Iterator<Item = &StoredFile> {
+        let supplement = self.replica_supplement.iter();
+        self.files.iter().chain(supplement.flat_map(|s| &s.files))
+    }
+
+    fn forget_files(&mut self) {
+        self.files = Vec::new();
+        self.large_tables = Vec::new();
+        if let Some(supplement) = &mut self.replica_supplement {
+            supplement.files = Vec::new();
+        }
+    }
 }
 
 /// One shard's part of a restore point. GTID sets are in the server's notation.
@@ -60,7 +129,7 @@ impl ShardPoint {
     pub fn files(&self) -> impl Iterator<Item = &StoredFile> {
         self.base
             .iter()
-            .flat_map(|base| &base.files)
+            .flat_map(BaseCopy::all_files)
             .chain(&self.binlog)
     }
 }
@@ -175,16 +244,21 @@ impl Manifest {
             .map_or(self.started_ms, |point| point.until_ms)
     }
 
+    /// Returns the last base copy of a shard from which a replica can start.
+    pub(crate) fn replica_source(&self, shard: ShardId) -> Option<(&BaseCopy, &ReplicaSupplement)> {
+        self.points.iter().rev().find_map(|point| {
+            let base = point.shards.get(&shard)?.base.as_ref()?;
+            Some((base, base.replica_supplement.as_ref()?))
+        })
+    }
+
     /// Drops the lists of files and merges consecutive points. The result still shows which times can be
     /// restored and what depends on what, in little memory.
     pub(crate) fn summarize(mut self) -> Manifest {
         for mut point in std::mem::take(&mut self.points) {
             for shard in point.shards.values_mut() {
                 shard.binlog = Vec::new();
-                shard
-                    .base
-                    .iter_mut()
-                    .for_each(|base| base.files = Vec::new());
+                shard.base.iter_mut().for_each(BaseCopy::forget_files);
             }
             if let Some(earlier) = self.points.pop_if(|last| last.is_continued_by(&point)) {
                 point.time_ms = earlier.time_ms;

@@ -53,6 +53,13 @@ impl TransferProgress {
         self.state.borrow_mut().total_bytes += bytes;
     }
 
+    /// Forgets the bytes of a part that has failed.
+    pub(crate) fn take_back(&self, done_bytes: u64, expected_bytes: u64) {
+        let mut state = self.state.borrow_mut();
+        state.done_bytes = state.done_bytes.saturating_sub(done_bytes);
+        state.total_bytes = state.total_bytes.saturating_sub(expected_bytes);
+    }
+
     /// Counts transferred bytes, and waits as long as the rate limit requires.
     pub(crate) async fn advance(&self, bytes: u64) {
         {

@@ -15,7 +15,7 @@ use crate::error::{BackupError, failed, refused};
 use crate::manifest::{Manifest, RestorePoint, StoredFile};
 use catalog::backup::BackupDestination;
 use codec::{EncryptionKey, MasterKey};
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
@@ -32,6 +32,8 @@ const MANIFEST_SUFFIX: &str = ".json.zst";
 const DATA: &str = "data";
 /// Number of manifests that are read at once.
 const READS_MAX: usize = 8;
+/// Number of data files that one reader reads at once.
+const FILE_READS_MAX: usize = 2;
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Identity {
@@ -294,6 +296,15 @@ impl Repository {
         blocking(decode).await?.map_err(damaged)
     }
 
+    /// Returns each file with its content, in order, and reads ahead.
+    pub(crate) fn read_files<'f>(
+        &'f self,
+        files: impl IntoIterator<Item = &'f StoredFile>,
+    ) -> impl Stream<Item = Result<(&'f StoredFile, Vec<u8>), BackupError>> {
+        let read = move |file| async move { Ok((file, self.read_file(file).await?)) };
+        stream::iter(files).map(read).buffered(FILE_READS_MAX)
+    }
+
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectMeta>, BackupError> {
         self.check_present().await?;
         let listed = self.store.list(Some(&prefix.into())).try_collect().await;
@@ -439,19 +450,26 @@ impl Repository {
             .into_iter()
             .map(|file| file.location);
         for paths in [vec![Path::from(manifest_path(name))], files.collect()] {
-            let mut deleted = self
-                .store
-                .delete_stream(stream::iter(paths).map(Ok).boxed());
-            while let Some(result) = deleted.next().await {
-                match result {
-                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                    Err(e) => {
-                        return Err(failed(format!(
-                            "cannot delete {name} in {}: {e}",
-                            self.location
-                        )));
-                    }
-                }
+            let deleted = self.delete_paths(paths).await;
+            deleted
+                .map_err(|e| failed(format!("cannot delete {name} in {}: {e}", self.location)))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes files that no manifest names.
+    pub(crate) async fn delete_files(&self, files: &[StoredFile]) -> Result<(), BackupError> {
+        let paths = files.iter().map(|file| Path::from(file.path.as_str()));
+        self.delete_paths(paths.collect()).await.map_err(failed)
+    }
+
+    async fn delete_paths(&self, paths: Vec<Path>) -> Result<(), object_store::Error> {
+        let paths = stream::iter(paths).map(Ok).boxed();
+        let mut deleted = self.store.delete_stream(paths);
+        while let Some(result) = deleted.next().await {
+            match result {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(error),
             }
         }
         Ok(())

@@ -3,7 +3,11 @@
 //! A restore leaves the metadata in a table on the shards. The first proxy of an empty metadata service
 //! imports it ([`import_metadata`]).
 
+mod binlog_load;
+mod deferred_indexes;
+mod dump_load;
 mod handoff;
+mod journal;
 mod loader;
 mod metadata_only;
 mod postgres_target;
@@ -20,8 +24,9 @@ use crate::restore_points::{PointChoice, PointPlan, ShardChain, Timeline};
 use catalog::backup::BackupMethod;
 use catalog::{Capability, ShardId, State};
 use chrono::{DateTime, NaiveDateTime};
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use ha::InstanceLogin;
+use loader::ShardLoad;
 use postgres_target::PostgresTarget;
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
@@ -236,7 +241,7 @@ impl ClusterRestore {
     /// Restores the point as a new cluster.
     ///
     /// # Errors
-    /// A server is not empty or of another kind, or a file is damaged. The restore can then be repeated.
+    /// A server is not empty or of another kind, or a file is damaged. A repeated restore continues.
     pub async fn run(
         &self,
         servers: &RestoreServers,
@@ -251,29 +256,28 @@ impl ClusterRestore {
         progress.begin("restoring");
         progress.expect_bytes(report.shards.iter().map(|shard| shard.bytes).sum());
         let watchdog = Watchdog::new(&targets, progress);
-        let loads = targets
-            .iter_mut()
-            .zip(
-                plan.shards
-                    .iter()
-                    .filter(|(id, _)| state.catalog.shard_has(**id, Capability::Binlog))
-                    .map(|(_, chain)| chain),
-            )
-            .map(async |(target, chain)| {
-                let loaded =
-                    loader::load(&self.repository, chain, base_of(chain)?, target, progress).await;
-                loaded.map_err(|error| error.on(&target.label))
+        let chains = plan.shards.iter();
+        let chains = chains.filter(|(id, _)| state.catalog.shard_has(**id, Capability::Binlog));
+        let mut loads = Vec::new();
+        for (target, (_, chain)) in targets.iter_mut().zip(chains) {
+            loads.push(ShardLoad {
+                repository: &self.repository,
+                chain,
+                base: base_of(chain)?,
+                target,
+                progress,
             });
+        }
         let dumps = postgres
             .iter()
             .map(|target| target.load(&self.repository, &state.catalog, progress));
-        let loading = async { tokio::try_join!(try_join_all(loads), try_join_all(dumps)) };
+        let loading = async { tokio::try_join!(load_shards(loads), try_join_all(dumps)) };
         let loaded = watchdog.guard(loading).await;
         for target in &targets {
             target.reset_globals().await;
         }
         let (notes, _) = loaded.map_err(|error| self.explain(error, plan.point))?;
-        report.notes.extend(notes.concat());
+        report.notes.extend(notes);
         progress.begin("finishing");
         report.notes.extend(losses(&state));
         let mut name = [0; NAME_BYTES];
@@ -325,6 +329,24 @@ impl ClusterRestore {
         }
         Ok(())
     }
+}
+
+/// Loads all shards, and returns notes.
+async fn load_shards(mut loads: Vec<ShardLoad<'_>>) -> Result<Vec<String>, BackupError> {
+    let rows = loads.iter_mut().map(async |load| {
+        let loaded = load.load_rows().await;
+        loaded.map_err(|error| error.on(&load.target.label))
+    });
+    let mut notes = Vec::from_iter(try_join_all(rows).await?.into_iter().flatten());
+    // One shard's error must not interrupt the others now, which would then start again.
+    let replays = loads.iter_mut().map(async |load| {
+        let replayed = load.roll_forward().await;
+        replayed.map_err(|error| error.on(&load.target.label))
+    });
+    for replayed in join_all(replays).await {
+        notes.extend(replayed?);
+    }
+    Ok(notes)
 }
 
 /// Connects to the server of each shard, and checks that it may be overwritten.

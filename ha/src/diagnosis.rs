@@ -274,6 +274,11 @@ fn describe_divergence(set: &ReplicaSet<'_>, replica: &Instance, rebuild: &str) 
         _ if may_hold_only_copy || set.primary().is_none() => {
             "keep the server: it may hold the only copy of acknowledged commits".to_string()
         }
+        _ if replica.verification.difference.is_some() => {
+            format!(
+                "check that the primary has the right rows, then run {rebuild} and take a new backup"
+            )
+        }
         None => format!("start its server, then {then}"),
         Some(status) if status.is_binlog_closed => {
             format!("restart its server, with log_bin and no binlog filter, then {then}")

@@ -19,10 +19,12 @@ pub mod snapshot;
 mod summary;
 pub mod throttle;
 pub mod topology;
+mod verification;
 
 pub use diagnosis::{Problem, ProblemKind};
 pub use monitor::Monitor;
-pub use provision::ProvisionHandler;
+pub use provision::{DumpFiles, DumpStatement, ProvisionHandler, StoredDump, StoredDumpFinder};
 pub use server::{InstanceLogin, LoginSource, NoInstanceLogin};
 pub use summary::InstanceSummary;
 pub use topology::{InstanceReport, ShardReport, Topology};
+pub use verification::VerificationHandler;

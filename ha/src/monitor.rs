@@ -8,6 +8,7 @@ mod heartbeat;
 mod leadership;
 mod link;
 mod shard_monitor;
+mod verification_schedule;
 
 use crate::server::LoginSource;
 use crate::topology::{ShardReport, Topology};
@@ -72,6 +73,10 @@ impl Monitor {
         let monitor = self.clone();
         supervisor::spawn_local("failover_leader_check", async move || {
             monitor.watch_leader().await
+        });
+        let monitor = self.clone();
+        supervisor::spawn_local("verification_schedule", async move || {
+            monitor.schedule_verifications().await
         });
         let mut updates = self.meta.watch();
         let mut tasks = BTreeMap::<ShardId, JoinHandle<()>>::new();

@@ -1,4 +1,4 @@
-//! The provisioning job: replaces the data of an instance with a copy of its shard's primary.
+//! The provisioning job: replaces the data of an instance with a copy of its shard's.
 //!
 //! The job leaves the server read-only and without a source, and the failover leader attaches it. The server
 //! is changed only through a connection that holds a named lock and that a new owner kills, so a frozen
@@ -6,12 +6,20 @@
 
 mod attempt;
 mod clone;
+mod donor;
+mod dump_target;
 mod logical_copy;
+mod stored_dump;
 
-use crate::server::LoginSource;
+pub use stored_dump::{DumpFiles, DumpStatement, StoredDump, StoredDumpFinder};
+
+use crate::server::{InstanceConn, LoginSource};
+use crate::topology::Topology;
 use attempt::{Attempt, ProgressCell};
+use bulk::ClusterShards;
 use catalog::replication::ProvisioningJob;
-use catalog::{Catalog, Change, Command, JobLease, JobState};
+use catalog::{Catalog, Change, Command, Instance, JobLease, JobState};
+use donor::{Donor, DonorFailures};
 use futures_util::future::LocalBoxFuture;
 use jobs::{JobError, JobHandler};
 use meta_client::MetaService;
@@ -28,6 +36,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const STALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Runs provisioning jobs.
+#[derive(Clone)]
 pub struct ProvisionHandler {
     /// The metadata service.
     pub meta: Arc<dyn MetaService>,
@@ -35,21 +44,33 @@ pub struct ProvisionHandler {
     pub logins: LoginSource,
     /// This process's handles of the primaries.
     pub shards: Arc<ShardDirectory>,
+    /// The state of the replicas.
+    pub topology: Arc<Topology>,
+    /// Finds the backup from which a MariaDB replica can start.
+    pub backups: StoredDumpFinder,
+}
+
+/// What the attempts of one process tell the later ones.
+#[derive(Default)]
+struct AttemptHistory {
+    last_clone: clone::LastClone,
+    failures: DonorFailures,
 }
 
 impl JobHandler for ProvisionHandler {
     fn run(&self, lease: JobLease) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async move {
-            let last_clone = clone::LastClone::default();
+        let this = self.clone();
+        Box::pin(bulk::thread::run(async move || {
+            let history = AttemptHistory::default();
             let attempt = async || {
                 let progress = ProgressCell::new("starting");
                 tokio::select! {
-                    result = self.provision(lease, &progress, &last_clone) => result,
-                    stalled = self.report_until_stalled(lease, &progress) => Err(stalled),
+                    result = this.provision(lease, &progress, &history) => result,
+                    stalled = this.report_until_stalled(lease, &progress) => Err(stalled),
                 }
             };
-            jobs::retry_job(&*self.meta, lease, ATTEMPTS_MAX, attempt).await;
-        })
+            jobs::retry_job(&*this.meta, lease, ATTEMPTS_MAX, attempt).await;
+        }))
     }
 }
 
@@ -58,7 +79,7 @@ impl ProvisionHandler {
         &self,
         lease: JobLease,
         progress: &ProgressCell,
-        last_clone: &clone::LastClone,
+        history: &AttemptHistory,
     ) -> Result<(), JobError> {
         let mut updates = self.meta.watch();
         let may_start = |catalog: &Arc<Catalog>| {
@@ -70,38 +91,42 @@ impl ProvisionHandler {
         };
         let catalog = updates.wait_for(may_start).await.map(|now| now.clone());
         let catalog = catalog.map_err(|e| JobError::Transient(e.to_string()))?;
-        let Some(ProvisioningJob { shard, target, .. }) = catalog.provisioning_job(lease.id) else {
+        let Some(job) = catalog.provisioning_job(lease.id) else {
             return Ok(());
         };
+        let shard = job.shard;
         let attempt = Attempt {
             meta: &*self.meta,
             logins: &self.logins,
             lease,
             catalog: &catalog,
             shard,
-            target,
+            target: job.target,
             progress,
         };
-        let copy = async {
-            progress.set_stage("connecting");
-            let mut server = attempt.lock_target().await?;
-            if server.mariadb {
-                logical_copy::run(&attempt, &mut server, &self.shards).await?;
-            } else {
-                server = clone::run(&attempt, server, last_clone).await?;
-            }
-            Ok::<_, JobError>(server)
-        };
+        progress.set_stage("connecting");
+        let server = attempt.lock_target().await?;
+        let backups = Some(self.backups).filter(|_| server.mariadb);
+        let donor = Donor::choose(&attempt, &self.topology, backups, &history.failures).await;
+        // A stall ends the attempt from outside, so it counts as failed from the start.
+        history.failures.record(&donor);
+        let replica = donor.replica().map(|replica| replica.id);
+        let is_primary = matches!(donor, Donor::Primary);
         let has_lost_donor = |now: &Arc<Catalog>| {
-            now.shards
-                .get(&shard.id)
-                .is_none_or(|s| s.term != shard.term || s.replication.has_binlog_gap)
+            now.shards.get(&shard.id).is_none_or(|now| {
+                let is_trusted = |id| now.instance(id).is_some_and(Instance::is_active);
+                now.term != shard.term
+                    || now.replication.has_binlog_gap
+                    || now.replication.binlog_generation != shard.replication.binlog_generation
+                    || replica.is_some_and(|id| !is_trusted(id))
+                    || !is_primary && now.replication.divergences != shard.replication.divergences
+            })
         };
         // The lock is held until the job has ended.
         let _server = tokio::select! {
-            server = copy => server?,
+            server = self.copy(&attempt, server, donor, history) => server?,
             _ = updates.wait_for(has_lost_donor) => {
-                let why = format!("the primary of shard {} changed or failed during the copy", shard.name);
+                let why = format!("an instance of shard {} changed or failed during the copy", shard.name);
                 return Err(JobError::Transient(why));
             }
         };
@@ -111,6 +136,29 @@ impl ProvisionHandler {
         finished
             .map(drop)
             .map_err(|e| JobError::Transient(e.to_string()))
+    }
+
+    /// Overwrites `server`, the locked target. Returns the connection that has the lock afterwards.
+    async fn copy(
+        &self,
+        attempt: &Attempt<'_>,
+        mut server: InstanceConn,
+        donor: Donor<'_>,
+        history: &AttemptHistory,
+    ) -> Result<InstanceConn, JobError> {
+        let instance = donor.replica().unwrap_or(attempt.shard.primary());
+        if let Donor::Backup(dump) = donor {
+            stored_dump::load(attempt, &mut server, *dump).await?;
+        } else if server.mariadb {
+            let shards = ClusterShards {
+                meta: self.meta.clone(),
+                directory: self.shards.clone(),
+            };
+            logical_copy::run(attempt, &mut server, instance, shards).await?;
+        } else {
+            server = clone::run(attempt, server, instance, &history.last_clone).await?;
+        }
+        Ok(server)
     }
 
     /// Reports changes of the progress, and returns once the attempt has stalled.

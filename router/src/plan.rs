@@ -461,7 +461,7 @@ impl<'a> Planner<'a> {
             ));
         }
         match internal_database_in(self.text, self.tokens) {
-            Some(own) => Err(Refusal::unknown_database(own)),
+            Some(own) => Err(Refusal::unknown_database(&own)),
             None => Ok(()),
         }
     }

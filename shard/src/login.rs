@@ -75,6 +75,19 @@ pub struct Login {
     pub adapter: Option<Arc<dyn Adapter>>,
 }
 
+impl Login {
+    /// Returns the same account on one instance of the shard, whether or not that is its primary.
+    #[must_use]
+    pub fn for_instance(&self, host: &str, port: u16) -> Login {
+        Login {
+            host: host.into(),
+            port,
+            term: PrimaryTerm::default(),
+            ..self.clone()
+        }
+    }
+}
+
 impl std::fmt::Debug for Login {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(

@@ -541,8 +541,12 @@ fn start_job_runner(
             meta: meta.clone(),
             logins: cluster.logins.clone(),
             shards: proxy.directory.clone(),
+            topology: proxy.topology.clone(),
+            backups: backup::latest_dump,
         };
         handlers.insert(JobType::Provision, Rc::new(provision));
+        let verification = ha::VerificationHandler::new(meta.clone(), proxy.directory.clone());
+        handlers.insert(JobType::Verify, Rc::new(verification));
         let backups = BackupHandler::start(BackupContext {
             meta: meta.clone(),
             shards: proxy.directory.clone(),

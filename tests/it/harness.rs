@@ -9,6 +9,7 @@ pub mod meta_node;
 pub mod module_cluster;
 pub mod ports;
 pub mod replica;
+pub mod server_status;
 pub mod signal;
 pub mod temp_dir;
 pub mod tier;

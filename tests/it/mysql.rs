@@ -28,6 +28,7 @@ mod postgres;
 mod privileges;
 mod quickstart;
 mod recovery;
+mod replica_copies;
 mod resharding;
 mod rotation;
 mod server_options;

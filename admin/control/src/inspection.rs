@@ -8,6 +8,7 @@ use admin_types::report::{Finding, Report, Severity};
 use catalog::{Catalog, Shard};
 use futures_util::{StreamExt, stream};
 use meta_client::{ClusterView, MemberRole, ProxyView};
+use rebalance::preflight::definition_obstacles;
 use shard::Login;
 use shard::management_privileges::PrivilegeList;
 use std::collections::{BTreeMap, BTreeSet};
@@ -193,6 +194,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         out.push(Finding::ok("schema", text));
     }
     out.extend(drifted);
+    out.extend(immovable_tables(&catalog));
     out.extend(crate::global_indexes::inspect(cluster, &catalog, &tables).await);
     out.extend(crate::external_servers::inspect(cluster).await);
     let ddl_jobs = catalog.jobs.values().filter(|job| !job.is_index_job());
@@ -205,6 +207,20 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         let advice = "see shardctl job show; resume or cancel the job";
         out.push(Finding::new(Severity::Warning, "schema", text, advice));
     }
+}
+
+/// Reports the sharded tables that keep their table groups from growing.
+fn immovable_tables(catalog: &Catalog) -> impl Iterator<Item = Finding> {
+    let tables = catalog.tables.values();
+    let sharded = tables.filter(|table| table.sharding().is_some() && !table.is_view());
+    let obstacles = sharded.flat_map(|table| definition_obstacles::of_table(table));
+    obstacles.map(|obstacle| {
+        let text = format!(
+            "a table group cannot be resharded because of {}",
+            obstacle.why
+        );
+        Finding::new(Severity::Warning, "resharding", text, &obstacle.steps)
+    })
 }
 
 /// Reports undo triggers that were dropped directly on a shard.

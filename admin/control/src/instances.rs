@@ -12,7 +12,7 @@ pub(crate) use listing::{list, list_with_progress};
 use crate::Cluster;
 use crate::refusal::refused;
 use admin_types::instance::ReplicationCommand;
-use catalog::replication::{FailoverMode, InstanceCommand, PrimaryChangeKind};
+use catalog::replication::{FailoverMode, InstanceCommand, PrimaryChangeKind, VerificationCommand};
 use catalog::{Catalog, Change, Command, Rejected, Shard};
 use checks::Admission;
 use facts::ServerFacts;
@@ -45,6 +45,11 @@ pub(crate) async fn change(
                 Change::Catalog(Command::EvacuateZone { zone, evacuated }),
                 Vec::new(),
             ));
+        }
+        R::VerifyInstance { instance } => {
+            let at_ms = meta_client::clock::now_ms();
+            let start = Command::Verification(VerificationCommand::Start { instance, at_ms });
+            return Ok((Change::Catalog(start), Vec::new()));
         }
         R::RemoveInstance { instance, force } => InstanceCommand::Remove { instance, force },
         R::RebuildInstance { instance, force } => InstanceCommand::Rebuild { instance, force },

@@ -18,7 +18,10 @@ pub(crate) fn command(
             transition,
         });
     }
-    if catalog.provisioning_job(id).is_some() || catalog.backups.jobs.contains_key(&id) {
+    if catalog.provisioning_job(id).is_some()
+        || catalog.verification_job(id).is_some()
+        || catalog.backups.jobs.contains_key(&id)
+    {
         let transition = match request {
             JobRequest::Pause => JobTransition::Pause,
             JobRequest::Resume => JobTransition::Resume,

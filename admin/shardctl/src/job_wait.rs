@@ -10,6 +10,7 @@ use crate::transfer::POLL_INTERVAL;
 use crate::{CliError, CliResult, interrupt};
 use admin_types::backup::BackupCommand;
 use admin_types::command::{AdminCommand, CommandResponse};
+use admin_types::instance::ReplicationCommand;
 use admin_types::job::JobView;
 use admin_types::reshard::ReshardView;
 use catalog::reshard::Goal;
@@ -164,6 +165,9 @@ fn starts(command: &AdminCommand, view: &JobView) -> bool {
         AdminCommand::Backup(BackupCommand::VerifyBackups { .. }) => is_backup("verify"),
         AdminCommand::Backup(BackupCommand::DeleteBackup { .. }) => is_backup("delete"),
         AdminCommand::RebuildIndexes { .. } => view.job_type == "index",
+        AdminCommand::Replication(ReplicationCommand::VerifyInstance { instance }) => {
+            view.job_type == "verify" && view.description.contains(&format!(" {instance} "))
+        }
         AdminCommand::Replication(_) => view.job_type == "provision",
         AdminCommand::Reshard { .. } => view.job_type == "reshard",
         _ => false,

@@ -227,6 +227,7 @@ fn describe_replication(command: &ReplicationCommand) -> (Verb, String) {
         R::RebuildInstance { instance, .. } => {
             (("Started", "start"), format!("rebuilding {instance}"))
         }
+        R::VerifyInstance { instance } => (("Started", "start"), format!("verifying {instance}")),
         R::SetInstanceZone { instance, zone } => {
             (CHANGE, format!("the zone of {instance} to '{zone}'"))
         }

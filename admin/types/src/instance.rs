@@ -114,13 +114,18 @@ pub enum ReplicationCommand {
         #[serde(default)]
         force: bool,
     },
-    /// Discards a replica's data and copies the primary's.
+    /// Discards a replica's data and copies the shard's.
     RebuildInstance {
         /// The replica.
         instance: String,
         /// Proceed even if it is the last replica that acknowledges commits.
         #[serde(default)]
         force: bool,
+    },
+    /// Starts a job that compares a replica's rows with its primary's. The job fails if they differ.
+    VerifyInstance {
+        /// The replica.
+        instance: String,
     },
     /// Changes the zone of an instance.
     SetInstanceZone {

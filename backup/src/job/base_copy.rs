@@ -2,33 +2,29 @@
 
 use super::context::{JobContext, REQUEST_TIMEOUT};
 use super::manifest_writer::{ChunkWriter, FileWriter};
-use super::physical_copy;
-use crate::dump_format;
-use crate::error::{BackupError, failed};
+use super::{logical_copy, physical_copy};
+use crate::error::{BackupError, failed, refused};
 use crate::manifest::BaseCopy;
-use crate::progress::TransferProgress;
 use catalog::backup::BackupMethod;
 use catalog::{Instance, Shard};
-use ha::snapshot::{ServerSnapshot, SnapshotError, SnapshotPurpose, StatementSink};
-use shard::{GtidSet, Login};
-use std::cell::Cell;
+use shard::GtidSet;
 use std::time::Duration;
 use supervisor::Backoff;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
+/// Attempts of one shard's copy, and the pauses between them. Together they outlast a failover.
+const ATTEMPTS_MAX: u32 = 6;
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(500);
+const RETRY_PAUSE_MAX: Duration = Duration::from_secs(16);
 /// How far behind a replica may be, and how long it gets to reach the start of the backup's binlog.
 const LAG_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const XA_STATEMENTS: &str = "SELECT ID, HEX(LEFT(INFO, 400)) FROM information_schema.PROCESSLIST \
     WHERE INFO LIKE 'XA PREPARE%' OR INFO LIKE 'XA COMMIT%'";
-/// A dump fails if its server sends nothing for this long.
-const SILENCE_MAX: Duration = Duration::from_secs(300);
-/// The `max_allowed_packet` that a restore uses.
-const PACKET_MAX: usize = 1 << 30;
 
 /// Which instance of a shard to copy.
 #[derive(Clone, Copy)]
-pub(super) enum BaseCopySource {
+enum BaseCopySource {
     /// A current replica, or the primary if there is none.
     PreferReplica,
     Primary,
@@ -36,7 +32,7 @@ pub(super) enum BaseCopySource {
 
 /// Chooses the instance to copy, once it has finished every XA branch that is prepared by now. The binlog of
 /// the copy has the prepares of all later ones.
-pub(super) async fn source<'s>(
+async fn source<'s>(
     cx: &JobContext,
     shard: &'s Shard,
     wanted: BaseCopySource,
@@ -95,95 +91,65 @@ async fn current_replica<'s>(
     Some(replica)
 }
 
-/// Copies `instance` into new files.
+/// Copies a shard into new files. A copy that fails is repeated, while those of the other shards go on.
 pub(super) async fn take(
     cx: &JobContext,
     shard: &Shard,
-    instance: &Instance,
     method: BackupMethod,
     files: &FileWriter<'_>,
 ) -> Result<BaseCopy, BackupError> {
-    let extension = if method == BackupMethod::Logical {
-        "sql"
-    } else {
-        "stream"
-    };
-    let mut chunks = ChunkWriter::new(files, &shard.name, extension);
-    let position = match method {
-        BackupMethod::Logical => Some(dump(cx, shard, instance, &mut chunks).await?),
-        BackupMethod::Physical => physical_copy::copy(cx, shard, instance, &mut chunks).await?,
+    let mut retries = Backoff::doubling(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX).attempts(ATTEMPTS_MAX);
+    let mut wanted = BaseCopySource::PreferReplica;
+    let mut failures = 0;
+    loop {
+        // A failover may have changed the instances.
+        let catalog = cx.shared.catalog();
+        let shard = catalog.shards.get(&shard.id).unwrap_or(shard);
+        let error = match attempt(cx, shard, wanted, method, files).await {
+            Err(error @ BackupError::Failed(_)) => error,
+            ended => return ended,
+        };
+        let text = format!("shard {}: {error}", shard.name);
+        cx.report_error(&text).await;
+        if !retries.wait().await {
+            // The job would only repeat the same attempts, and the other shards' copies too.
+            return refused(error);
+        }
+        failures += 1;
+        // A replica that fails again and again must not prevent backups.
+        if failures == ATTEMPTS_MAX / 2 {
+            wanted = BaseCopySource::Primary;
+        }
+    }
+}
+
+async fn attempt(
+    cx: &JobContext,
+    shard: &Shard,
+    wanted: BaseCopySource,
+    method: BackupMethod,
+    files: &FileWriter<'_>,
+) -> Result<BaseCopy, BackupError> {
+    let instance = source(cx, shard, wanted).await?;
+    let content = match method {
+        BackupMethod::Logical => logical_copy::copy(cx, shard, instance, files).await?,
+        BackupMethod::Physical => {
+            let mut chunks = ChunkWriter::new(files, &shard.name, "stream");
+            let position = physical_copy::copy(cx, shard, instance, &mut chunks).await;
+            if position.is_err() {
+                files.discard(&chunks.files).await;
+            }
+            BaseCopy {
+                position: position?.map(|gtids| gtids.to_string()),
+                files: chunks.finish().await?,
+                ..BaseCopy::default()
+            }
+        }
     };
     Ok(BaseCopy {
         method,
         instance: instance.name.clone(),
-        position: position.map(|gtids| gtids.to_string()),
-        is_postgres: false,
-        files: chunks.finish().await?,
+        divergences: shard.replication.divergences,
+        ..content
     })
-}
-
-struct DumpSink<'a, 'w> {
-    chunks: &'a mut ChunkWriter<'w>,
-    progress: &'a TransferProgress,
-    /// Since when the dump has been waiting for its server.
-    waiting: &'a Cell<Option<Instant>>,
-}
-
-impl StatementSink for DumpSink<'_, '_> {
-    async fn write(&mut self, object: &str, statement: &[u8]) -> Result<(), SnapshotError> {
-        self.waiting.set(None);
-        dump_format::put(&mut self.chunks.buffer, object, statement);
-        self.chunks
-            .split()
-            .await
-            .map_err(|e| SnapshotError::Interrupted(e.to_string()))?;
-        self.progress.advance(statement.len() as u64).await;
-        self.waiting.set(Some(Instant::now()));
-        Ok(())
-    }
-}
-
-async fn dump(
-    cx: &JobContext,
-    shard: &Shard,
-    instance: &Instance,
-    chunks: &mut ChunkWriter<'_>,
-) -> Result<GtidSet, BackupError> {
-    let progress = &cx.progress;
-    let waiting = &Cell::new(Some(Instant::now()));
-    let login = Login {
-        host: instance.host.as_str().into(),
-        port: instance.port,
-        term: Default::default(),
-        ..cx.shared.primary_login(&shard.name)?
-    };
-    let dump = async {
-        let reader = cx.shared.connect(shard, instance).await?;
-        let locker = cx.shared.connect(shard, instance).await?;
-        let snapshot =
-            ServerSnapshot::take(reader, locker, &login, SnapshotPurpose::Backup, PACKET_MAX)
-                .await?;
-        let position = snapshot.position.clone();
-        progress.expect_bytes(snapshot.estimated_bytes());
-        snapshot
-            .dump(&mut DumpSink {
-                chunks,
-                progress,
-                waiting,
-            })
-            .await?;
-        Ok(position)
-    };
-    let silence = async {
-        while waiting
-            .get()
-            .is_none_or(|since| since.elapsed() < SILENCE_MAX)
-        {
-            sleep(REQUEST_TIMEOUT).await;
-        }
-    };
-    tokio::select! {
-        position = dump => position,
-        () = silence => Err(failed(format!("instance {} has stopped responding", instance.name))),
-    }
 }

@@ -10,8 +10,8 @@ use std::cell::Cell;
 /// The starts of manifest names.
 pub(super) const BACKUP: &str = "backup-";
 pub(super) const ARCHIVE: &str = "archive-";
-/// The uncompressed size at which a file is complete. It bounds the memory per shard.
-const FILE_BYTES: usize = 16 << 20;
+/// The uncompressed size at which a file is complete. It bounds the memory per connection.
+const FILE_BYTES: usize = 8 << 20;
 
 /// The directory of a manifest.
 pub(super) struct FileWriter<'r> {
@@ -35,6 +35,13 @@ impl FileWriter<'_> {
             .write_file(&self.manifest, &name, content)
             .await
     }
+
+    /// Deletes the files of a copy that has failed. What is left goes with the manifest.
+    pub(super) async fn discard(&self, files: &[StoredFile]) {
+        if let Err(error) = self.repository.delete_files(files).await {
+            tracing::warn!(%error, "cannot delete the files of a failed copy");
+        }
+    }
 }
 
 /// Divides a stream into files.
@@ -44,7 +51,8 @@ pub(super) struct ChunkWriter<'w> {
     extension: &'static str,
     /// The content of the current file.
     pub buffer: Vec<u8>,
-    files: Vec<StoredFile>,
+    /// The complete files.
+    pub files: Vec<StoredFile>,
 }
 
 impl<'w> ChunkWriter<'w> {
@@ -63,8 +71,13 @@ impl<'w> ChunkWriter<'w> {
         self.write_above(FILE_BYTES).await
     }
 
+    /// Ends the current file, unless it is empty.
+    pub(super) async fn flush(&mut self) -> Result<(), BackupError> {
+        self.write_above(0).await
+    }
+
     pub(super) async fn finish(mut self) -> Result<Vec<StoredFile>, BackupError> {
-        self.write_above(0).await?;
+        self.flush().await?;
         Ok(self.files)
     }
 

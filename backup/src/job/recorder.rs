@@ -1,11 +1,10 @@
 //! Produces restore points. A backup and the archive differ only in how many shards need a base copy.
 
-use super::base_copy::{self, BaseCopySource};
 use super::context::{JobContext, REQUEST_TIMEOUT};
 use super::cut::{self, ClusterCut};
 use super::manifest_writer::{FileWriter, ManifestWriter};
 use super::segment::BinlogTail;
-use super::{binlog_checks, physical_copy, postgres};
+use super::{base_copy, binlog_checks, physical_copy, postgres};
 use crate::error::{BackupError, failed};
 use crate::manifest::{BaseCopy, RestorePoint, ShardPoint, StoredFile};
 use catalog::backup::BackupMethod;
@@ -26,7 +25,10 @@ struct ShardTrack {
     at: GtidSet,
     /// A copy that no point has yet.
     base: Option<BaseCopy>,
+    /// A reader that has got to `at`.
     tail: Option<BinlogTail>,
+    /// The reader and the position for the point that is being recorded.
+    next: Option<(BinlogTail, GtidSet)>,
 }
 
 impl ShardTrack {
@@ -35,26 +37,33 @@ impl ShardTrack {
             at,
             base,
             tail: None,
+            next: None,
         }
+    }
+
+    /// Returns false if a failover has lost some of what is stored.
+    fn leads_to(&self, target: &GtidSet) -> bool {
+        let base = self.base.as_ref();
+        let copied: Option<GtidSet> = base.and_then(|base| base.position.as_ref()?.parse().ok());
+        let mut stored = copied.iter().chain([&self.at]);
+        stored.all(|stored| target.contains(stored))
     }
 }
 
-/// Records consecutive restore points. After an error, it must be resumed.
+/// Records consecutive restore points. An error leaves it where it was, with the base copies that it has made.
 pub(super) struct Recorder<'c> {
     cx: &'c JobContext,
     method: BackupMethod,
-    source: BaseCopySource,
     positions: PositionReader,
     tracks: BTreeMap<ShardId, ShardTrack>,
 }
 
 impl<'c> Recorder<'c> {
-    pub(super) fn new(cx: &'c JobContext, method: BackupMethod, source: BaseCopySource) -> Self {
+    pub(super) fn new(cx: &'c JobContext, method: BackupMethod) -> Self {
         let shared = cx.shared.clone();
         Self {
             cx,
             method,
-            source,
             positions: PositionReader::new(
                 shared.peers,
                 shared.shards,
@@ -91,6 +100,7 @@ impl<'c> Recorder<'c> {
             crate::postgres::check_archivable(&cut.catalog)?;
         }
         self.tracks.retain(|id, _| cut.gtids.contains_key(id));
+        self.drop_forked_tracks(&cut)?;
         let cx = self.cx;
         let files = &writer.files;
         let cut = &cut;
@@ -107,7 +117,7 @@ impl<'c> Recorder<'c> {
             .keys()
             .map(|shard| postgres::dump(cx, cut, *shard, files));
         let (logged, dumped) = tokio::try_join!(try_join_all(parts), try_join_all(dumps))?;
-        let shards = logged.into_iter().chain(dumped).collect();
+        let shards = BTreeMap::from_iter(logged.into_iter().chain(dumped));
         let state = match writer
             .manifest
             .points
@@ -117,6 +127,13 @@ impl<'c> Recorder<'c> {
             Some(last) => last.state.clone(),
             None => write_state(cx, cut, files).await?,
         };
+        for track in self.tracks.values_mut() {
+            track.base = None;
+            if let Some((tail, at)) = track.next.take() {
+                track.tail = Some(tail);
+                track.at = at;
+            }
+        }
         Ok(RestorePoint {
             time_ms: cut.time_ms,
             until_ms: cut.time_ms,
@@ -124,6 +141,23 @@ impl<'c> Recorder<'c> {
             state,
             shards,
         })
+    }
+
+    /// Fails if a shard needs a new base copy.
+    fn drop_forked_tracks(&mut self, cut: &ClusterCut) -> Result<(), BackupError> {
+        let mut forked = None;
+        self.tracks.retain(|id, track| {
+            let is_continued = track.leads_to(&cut.gtids[id]);
+            forked = forked.or((!is_continued).then_some(*id));
+            is_continued
+        });
+        let Some(id) = forked else {
+            return Ok(());
+        };
+        let name = cut.catalog.shard_name(id);
+        Err(failed(format!(
+            "shard {name}: its new primary lacks transactions of the old one"
+        )))
     }
 
     /// Copies the shards that have no track, and returns a later cut.
@@ -153,16 +187,11 @@ impl<'c> Recorder<'c> {
             }
             cx.progress.begin("copying");
             let method = self.method;
-            let source = self.source;
             let new = new
                 .iter()
                 .filter_map(|s| cut.catalog.shards.get(&s.id).zip(cut.gtids.get(&s.id)));
             let copies = new.map(async |(shard, start)| {
-                let copy = async {
-                    let instance = base_copy::source(cx, shard, source).await?;
-                    base_copy::take(cx, shard, instance, method, files).await
-                };
-                let base = copy
+                let base = base_copy::take(cx, shard, method, files)
                     .await
                     .map_err(|error| error.on(&format!("shard {}", shard.name)))?;
                 Ok::<_, BackupError>((shard.id, ShardTrack::new(start.clone(), Some(base))))
@@ -195,55 +224,51 @@ async fn extend(
     target: &GtidSet,
     files: &FileWriter<'_>,
 ) -> Result<ShardPoint, BackupError> {
-    let copied = track
-        .base
-        .as_ref()
-        .and_then(|base| base.position.as_ref()?.parse().ok());
-    if !copied
-        .iter()
-        .chain([&track.at])
-        .all(|stored| target.contains(stored))
-    {
-        return Err(failed("its new primary lacks transactions of the old one"));
-    }
-    let from = track.at.to_string();
+    track.next = None;
     let mut binlog = Vec::new();
     if !track.at.contains(target) {
         // The server closes a connection that is not read for a while.
-        let reused = match &mut track.tail {
+        let reused = match track.tail.take() {
             Some(tail) => copy_from(tail, &track.at, target, name, files).await.ok(),
             None => None,
         };
-        (track.at, binlog) = match reused {
+        let copied = match reused {
             Some(copied) => copied,
             None => {
-                let tail = track
-                    .tail
-                    .insert(BinlogTail::open(cx, name, &track.at).await?);
+                let tail = BinlogTail::open(cx, name, &track.at).await?;
                 copy_from(tail, &track.at, target, name, files).await?
             }
         };
+        binlog = copied.files;
+        track.next = Some((copied.tail, copied.end));
     }
+    let to = track.next.as_ref().map_or(&track.at, |(_, end)| end);
     Ok(ShardPoint {
         name: name.to_string(),
         gtids: target.to_string(),
-        base: track.base.take(),
-        from,
-        to: track.at.to_string(),
+        base: track.base.clone(),
+        from: track.at.to_string(),
+        to: to.to_string(),
         binlog,
     })
 }
 
+struct CopiedBinlog {
+    tail: BinlogTail,
+    end: GtidSet,
+    files: Vec<StoredFile>,
+}
+
 async fn copy_from(
-    tail: &mut BinlogTail,
+    mut tail: BinlogTail,
     from: &GtidSet,
     target: &GtidSet,
     shard: &str,
     files: &FileWriter<'_>,
-) -> Result<(GtidSet, Vec<StoredFile>), BackupError> {
-    let mut at = from.clone();
-    let binlog = tail.copy(&mut at, target, shard, files).await?;
-    Ok((at, binlog))
+) -> Result<CopiedBinlog, BackupError> {
+    let mut end = from.clone();
+    let files = tail.copy(&mut end, target, shard, files).await?;
+    Ok(CopiedBinlog { tail, end, files })
 }
 
 /// Stores the cut's catalog, with the sequences as they are a moment later.

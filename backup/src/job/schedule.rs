@@ -1,6 +1,5 @@
 //! The schedule job: starts periodic backups, archives the binlogs, and deletes what has expired.
 
-use super::base_copy::BaseCopySource;
 use super::context::{AUDIT_USER, JobContext};
 use super::manifest_writer::{ARCHIVE, ManifestWriter};
 use super::recorder::Recorder;
@@ -9,11 +8,12 @@ use crate::maintenance;
 use crate::manifest::{ManifestKind, WINDOW_GAP_MS};
 use crate::repository::Repository;
 use crate::restore_points::{Retention, Timeline};
-use catalog::Command;
 use catalog::backup::{BackupDestination, BackupJob, BackupSchedule, BackupTask};
+use catalog::{Command, ShardId};
 use meta_client::clock::now_ms;
 use stats::UtcTimestamp;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -37,6 +37,8 @@ struct ScheduleRun<'a> {
     schedule: &'a BackupSchedule,
     /// True while the archive cannot continue without a new backup.
     has_gap: Cell<bool>,
+    /// Each shard's count of divergences at the last backup.
+    divergences: RefCell<BTreeMap<ShardId, u32>>,
     /// The last errors of the archive, and of backups and retention.
     errors: RefCell<[String; 2]>,
 }
@@ -55,6 +57,7 @@ pub(super) async fn run(
         destination,
         schedule,
         has_gap: Cell::new(false),
+        divergences: RefCell::default(),
         errors: RefCell::default(),
     };
     cx.progress.begin("waiting for the next backup");
@@ -87,11 +90,7 @@ impl ScheduleRun<'_> {
         };
         let mut ticks = tokio::time::interval(Duration::from_millis(interval_ms));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut recorder = Recorder::new(
-            self.cx,
-            self.schedule.options.method,
-            BaseCopySource::PreferReplica,
-        );
+        let mut recorder = Recorder::new(self.cx, self.schedule.options.method);
         let mut writer = None;
         let mut is_resumed = false;
         loop {
@@ -208,6 +207,7 @@ impl ScheduleRun<'_> {
                 // A backup from a clock that was ahead must not suspend the schedule until its time.
                 let is_late = |ms: u64| now_ms().abs_diff(ms) / 1_000 >= self.schedule.every_s;
                 self.has_gap.get()
+                    || self.has_doubtful_backup()
                     || last.is_none_or(|ms| is_late(ms) && self.schedule.between.contains(now_ms()))
             });
             if is_due && !is_running && Instant::now() >= next_attempt {
@@ -223,10 +223,21 @@ impl ScheduleRun<'_> {
     /// Returns when the last complete backup started.
     async fn last_backup_ms(&self) -> Result<Option<u64>, BackupError> {
         let list = self.repository.summaries().await?;
-        Ok(list
-            .iter()
-            .rfind(|manifest| manifest.is_backup())
-            .map(|manifest| manifest.started_ms))
+        let last = list.iter().rfind(|manifest| manifest.is_backup());
+        let points = last.iter().flat_map(|manifest| &manifest.points);
+        let parts = points.flat_map(|point| &point.shards);
+        let counts = parts.filter_map(|(id, part)| Some((*id, part.base.as_ref()?.divergences)));
+        self.divergences.replace(counts.collect());
+        Ok(last.map(|manifest| manifest.started_ms))
+    }
+
+    /// Returns true if the last backup may be the copy of a server that has since been found to differ.
+    fn has_doubtful_backup(&self) -> bool {
+        let catalog = self.cx.shared.catalog();
+        self.divergences.borrow().iter().any(|(id, count)| {
+            let shard = catalog.shards.get(id);
+            shard.is_some_and(|shard| shard.replication.divergences != *count)
+        })
     }
 
     async fn start_backup(&self) -> Result<(), BackupError> {

@@ -1,211 +1,166 @@
-//! Loads one shard: runs its dump, and replays its binlog.
+//! Loads one shard in two steps, each of which a repeated restore skips once it is done.
+//!
+//! The first loads the rows of the base copy, and continues where it was interrupted. The second runs the
+//! rest of the dump and replays the binlog. Its statements cannot be repeated, so after an interruption the
+//! shard starts again.
 
+use super::binlog_load;
+use super::deferred_indexes;
+use super::dump_load::DumpLoad;
+use super::journal::{self, EntryKind};
 use super::target::{RestoreTarget, clone_position};
-use crate::binlog::replay::{self, Replay, STALE_GRANT, Step, binlog_statement};
-use crate::dump_format;
+use crate::binlog::replay::Replay;
 use crate::error::{BackupError, failed, refused};
 use crate::manifest::{BaseCopy, StoredFile};
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
 use crate::restore_points::ShardChain;
 use catalog::backup::BackupMethod;
-use errors::number::{
-    ER_BAD_FIELD_ERROR, ER_LOCK_WAIT_TIMEOUT, ER_NO_SUCH_TABLE, ER_NO_SUCH_USER,
-    ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID,
-};
-use futures_util::{Stream, StreamExt, stream};
-use ha::server::{InstanceConn, InstanceError};
-use ha::snapshot::{ACCOUNT_OBJECT, is_definer};
-use mysql_async::prelude::Queryable;
+use serde::{Deserialize, Serialize};
 use shard::GtidSet;
-use std::collections::{BTreeMap, HashSet};
-use std::time::Duration;
-use supervisor::Backoff;
-use wire::binlog::transactions::{self, MAGIC};
 
-/// The size at which events are sent.
-const PACKET_BYTES: usize = 1 << 20;
-/// Number of files that are read at once.
-const READS_MAX: usize = 2;
-const INVALID_VIEW: [u16; 5] = [
-    ER_NO_SUCH_TABLE,
-    ER_BAD_FIELD_ERROR,
-    ER_SP_DOES_NOT_EXIST,
-    ER_VIEW_INVALID,
-    ER_NO_SUCH_USER,
-];
-/// How long, and how often, a statement with that error is repeated.
-const LOCK_RETRY_TIME: Duration = Duration::from_secs(60);
-const LOCK_RETRY_PAUSE: Duration = Duration::from_millis(20);
-
-type Content<'f> = Result<(&'f StoredFile, Vec<u8>), BackupError>;
-
-fn read<'f>(
-    repository: &'f Repository,
-    files: impl Iterator<Item = &'f StoredFile>,
-) -> impl Stream<Item = Content<'f>> {
-    let reads = files.map(move |file| async move { Ok((file, repository.read_file(file).await?)) });
-    stream::iter(reads).buffered(READS_MAX)
+/// How far a server has got.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+enum Stage {
+    /// The tables exist, and the journal says which rows they have.
+    Rows,
+    Replay,
+    /// The server has these GTIDs.
+    Complete(String),
 }
 
-fn malformed(file: &StoredFile) -> BackupError {
-    BackupError::Damaged {
-        path: file.path.clone(),
-        why: "is malformed",
-    }
+/// The restore of one shard.
+pub(super) struct ShardLoad<'l> {
+    pub repository: &'l Repository,
+    pub chain: &'l ShardChain<'l>,
+    pub base: &'l BaseCopy,
+    pub target: &'l mut RestoreTarget,
+    pub progress: &'l TransferProgress,
 }
 
-/// Returns notes about the views and accounts that could not be restored.
-pub(super) async fn load(
-    repository: &Repository,
-    chain: &ShardChain<'_>,
-    base: &BaseCopy,
-    target: &mut RestoreTarget,
-    progress: &TransferProgress,
-) -> Result<Vec<String>, BackupError> {
-    let parse = |text: Option<&String>| {
-        text.map_or("", String::as_str)
-            .parse::<GtidSet>()
-            .map_err(failed)
-    };
-    let from = parse(chain.parts.first().map(|part| &part.from))?;
-    let end = parse(chain.parts.last().map(|part| &part.gtids))?;
-    let position = match &base.position {
-        None => clone_position(&mut target.conn).await?,
-        known => parse(known.as_ref())?,
-    };
-    if base.position.is_none() && !(position.contains(&from) && end.contains(&position)) {
-        return refused("the extracted files are not from the time of this backup");
-    }
-    let own_accounts = target.begin(base.method).await?;
-    let mut skipped = BTreeMap::new();
-    if base.method == BackupMethod::Logical {
-        let mut conn = target.connect_for_load().await?;
-        let mut files = std::pin::pin!(read(repository, base.files.iter()));
-        while let Some(content) = files.next().await {
-            let (file, content) = content?;
-            run_dump(&mut conn, file, &content, &own_accounts, &mut skipped).await?;
-            progress.advance(file.bytes).await;
+impl ShardLoad<'_> {
+    /// Loads the tables and rows of a logical copy. Returns a note if it continues an earlier restore.
+    pub(super) async fn load_rows(&mut self) -> Result<Option<String>, BackupError> {
+        if self.base.method == BackupMethod::Physical {
+            self.check_extracted_position().await?;
+            self.target.begin().await?;
+            self.target.adopt_extracted_files().await?;
+            self.skip(&self.base.files).await;
+            return Ok(None);
         }
-    } else {
-        progress
-            .advance(base.files.iter().map(|file| file.bytes).sum())
-            .await;
-    }
-    let mut conn = target.connect_for_load().await?;
-    conn.run(replay::SESSION).await?;
-    let mut replay = Replay::new(from, position, end, conn.mariadb);
-    let mut files = std::pin::pin!(read(
-        repository,
-        chain.parts.iter().flat_map(|part| &part.binlog)
-    ));
-    while let Some(content) = files.next().await {
-        let (file, content) = content?;
-        let mut events = content.strip_prefix(MAGIC).ok_or_else(|| malformed(file))?;
-        let stopped =
-            |error: &dyn std::fmt::Display| failed(format!("cannot replay {}: {error}", file.path));
-        while !events.is_empty() {
-            let event = transactions::take(&mut events).ok_or_else(|| malformed(file))?;
-            replay.read(event).map_err(|error| stopped(&error))?;
+        self.target.begin().await?;
+        let parts = self.base.parts();
+        let stage = self.stage().await?;
+        let note = format!("{}: continued an earlier restore", self.target.label);
+        if stage == Some(self.last_stage()) {
+            self.skip(&self.base.files).await;
+            return Ok(Some(note));
         }
-        run_steps(&mut conn, replay.take_steps())
-            .await
-            .map_err(|error| stopped(&error))?;
-        progress.advance(file.bytes).await;
-    }
-    let missing = replay.finish();
-    if !missing.is_empty() {
-        return refused(format!("the archived binlog lacks {missing}"));
-    }
-    run_steps(&mut conn, replay.take_steps()).await?;
-    let note =
-        |(object, why)| format!("{}: {object} was not restored in full: {why}", target.label);
-    Ok(skipped.into_iter().map(note).collect())
-}
-
-async fn run_dump(
-    conn: &mut InstanceConn,
-    file: &StoredFile,
-    mut content: &[u8],
-    own_accounts: &HashSet<String>,
-    skipped: &mut BTreeMap<String, String>,
-) -> Result<(), BackupError> {
-    while !content.is_empty() {
-        let (object, statement) = dump_format::take(&mut content).ok_or_else(|| malformed(file))?;
-        let account = object.strip_prefix(ACCOUNT_OBJECT);
-        if account.is_some_and(|name| own_accounts.contains(name) && !is_definer(name)) {
-            continue;
-        }
-        let Err(error) = conn
-            .conn
-            .query_drop(statement)
-            .await
-            .map_err(InstanceError::from)
-        else {
-            continue;
-        };
-        // A view that was invalid on the source too, or an administrator's account, is no reason to stop.
-        let is_skipped = match (error.code(), account) {
-            (Some(code), Some(_)) if STALE_GRANT.contains(&code) => continue,
-            (Some(_), Some(_)) if names_recreated_role(statement) => continue,
-            (Some(_), Some(name)) => !is_definer(name),
-            (Some(code), None) => object.starts_with("view ") && INVALID_VIEW.contains(&code),
-            (None, _) => false,
-        };
-        if !is_skipped {
-            return Err(failed(format!("cannot restore {object}: {error}")));
-        }
-        skipped.insert(object.to_string(), error.to_string());
-    }
-    Ok(())
-}
-
-/// The new cluster creates these roles.
-fn names_recreated_role(statement: &[u8]) -> bool {
-    statement.starts_with(b"GRANT `shardwright_commit`")
-        || statement.starts_with(b"GRANT `shardwright_temporary`")
-}
-
-/// Repeats a statement that does not get its tables. A cutover renames them with NOWAIT, which fails whenever
-/// one of InnoDB's background threads is using them.
-async fn run_patiently(conn: &mut InstanceConn, sql: &[u8]) -> Result<(), InstanceError> {
-    let mut retries = Backoff::fixed(LOCK_RETRY_PAUSE).within(LOCK_RETRY_TIME);
-    loop {
-        match conn.conn.query_drop(sql).await.map_err(InstanceError::from) {
-            Err(e)
-                if e.code() == Some(ER_LOCK_WAIT_TIMEOUT)
-                    && conn.mariadb
-                    && retries.wait().await => {}
-            done => return done,
-        }
-    }
-}
-
-/// MariaDB answers a BINLOG statement as if it were the last of its packet, so each is sent alone.
-async fn run_steps(conn: &mut InstanceConn, steps: Vec<Step>) -> Result<(), InstanceError> {
-    let mut events = Vec::new();
-    for step in steps {
-        if !events.is_empty() && (events.len() > PACKET_BYTES || matches!(step, Step::Sql(..))) {
-            conn.run(&binlog_statement(&std::mem::take(&mut events)))
-                .await?;
-        }
-        match step {
-            Step::Events(more) => events.extend(more),
-            Step::Sql(sql, expected) => {
-                let Err(error) = run_patiently(conn, &sql).await else {
-                    continue;
-                };
-                if !error
-                    .code()
-                    .is_some_and(|code| expected.is_none_or(|codes| codes.contains(&code)))
-                {
-                    return Err(error);
-                }
+        let is_resumed = stage == Some(Stage::Rows);
+        if is_resumed {
+            self.skip(parts.head).await;
+        } else {
+            self.target.clear().await?;
+            self.dump().in_order(parts.head).await?;
+            let mut conn = self.dump().connect().await?;
+            deferred_indexes::defer(&mut conn, &self.base.large_tables).await?;
+            // The one sequence of an earlier version has rows that a server's restart would lose.
+            if self.base.row_files.is_some() {
+                self.set_stage(&Stage::Rows).await?;
             }
         }
+        self.dump().rows(parts.rows).await?;
+        Ok(is_resumed.then_some(note))
     }
-    if !events.is_empty() {
-        conn.run(&binlog_statement(&events)).await?;
+
+    /// Brings the server to the restore point. Returns notes about what could not be restored.
+    pub(super) async fn roll_forward(&mut self) -> Result<Vec<String>, BackupError> {
+        if self.stage().await? != Some(self.last_stage()) {
+            self.set_stage(&Stage::Replay).await?;
+            self.dump().in_order(self.base.parts().tail).await?;
+            let position = match &self.base.position {
+                Some(known) => known.parse().map_err(failed)?,
+                None => clone_position(&mut self.target.conn).await?,
+            };
+            let replay = Replay::new(
+                self.start()?,
+                position,
+                self.end()?,
+                self.target.conn.mariadb,
+            );
+            binlog_load::run(
+                self.repository,
+                self.chain,
+                replay,
+                self.target,
+                self.progress,
+            )
+            .await?;
+            self.set_stage(&self.last_stage()).await?;
+        }
+        let skipped = journal::read(&mut self.target.conn, EntryKind::Skipped).await?;
+        let label = &self.target.label;
+        let note = |(object, why)| format!("{label}: {object} was not restored in full: {why}");
+        Ok(skipped.into_iter().map(note).collect())
     }
-    Ok(())
+
+    fn dump(&self) -> DumpLoad<'_> {
+        DumpLoad {
+            repository: self.repository,
+            target: self.target,
+            progress: self.progress,
+        }
+    }
+
+    async fn skip(&self, files: &[StoredFile]) {
+        let bytes = files.iter().map(|file| file.bytes).sum();
+        self.progress.advance(bytes).await;
+    }
+
+    /// Returns the transactions before the chain's binlog.
+    fn start(&self) -> Result<GtidSet, BackupError> {
+        let first = self.chain.parts.first();
+        first.map_or("", |part| &part.from).parse().map_err(failed)
+    }
+
+    /// Returns the transactions of the restore point.
+    fn end(&self) -> Result<GtidSet, BackupError> {
+        let last = self.chain.parts.last();
+        last.map_or("", |part| &part.gtids).parse().map_err(failed)
+    }
+
+    fn last_stage(&self) -> Stage {
+        let last = self.chain.parts.last();
+        Stage::Complete(last.map(|part| part.gtids.clone()).unwrap_or_default())
+    }
+
+    async fn check_extracted_position(&mut self) -> Result<(), BackupError> {
+        if self.base.position.is_some() {
+            return Ok(());
+        }
+        let position = clone_position(&mut self.target.conn).await?;
+        if position.contains(&self.start()?) && self.end()?.contains(&position) {
+            return Ok(());
+        }
+        refused("the extracted files are not from the time of this backup")
+    }
+
+    /// Identifies the base copy among those of all shards and repositories.
+    fn copy_name(&self) -> String {
+        let first = self.base.files.first();
+        first.map_or_else(String::new, |file| format!("{} {}", file.path, file.sha256))
+    }
+
+    async fn stage(&mut self) -> Result<Option<Stage>, BackupError> {
+        let stages = journal::read(&mut self.target.conn, EntryKind::Stage).await?;
+        let text = stages.get(&self.copy_name());
+        Ok(text.and_then(|text| serde_json::from_str(text).ok()))
+    }
+
+    /// Uses the connection that has checked the server, and so fails if that has restarted since.
+    async fn set_stage(&mut self, stage: &Stage) -> Result<(), BackupError> {
+        let text = serde_json::to_string(stage).map_err(failed)?;
+        let entry = [(self.copy_name(), text)].into();
+        Ok(journal::write(&mut self.target.conn, EntryKind::Stage, &entry).await?)
+    }
 }

@@ -1,5 +1,6 @@
 //! The server that receives one shard: the checks that protect other data, and its new identity.
 
+use super::journal::{self, EntryKind};
 use super::{base_of, handoff};
 use crate::error::{BackupError, failed, refused};
 use crate::restore_points::PointPlan;
@@ -15,20 +16,18 @@ use shard::management_privileges::{PrivilegeShortfall, RESTORE};
 use shard::{GtidSet, HeldPrivileges};
 use sql::Flavor;
 use sql::literal::quote_string;
-use std::collections::HashSet;
 use std::time::Duration;
 
-/// The database that marks a server on which a restore has begun. A repeated restore may clear that server.
-const MARKER: &str = "`shardwright_restore`";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The connection is idle while the other shards are restored. A server that annotates row events would log
 /// the whole text of a BINLOG statement once for each statement in it.
 const SESSION: &str = "SET NAMES utf8mb4, wait_timeout = 2147483, lock_wait_timeout = 60, sql_log_bin = 1 \
     /*M! , max_statement_time = 0, binlog_annotate_row_events = 0 */ \
     /*!80017 , information_schema_stats_expiry = 0, binlog_rows_query_log_events = 0 */";
-/// Global variables, with their values during a restore. Events must not change rows meanwhile, and MySQL
-/// creates most functions only if it trusts their creator.
-const GLOBALS: [(&str, &str); 2] = [
+/// Global variables, with their values during a restore. Events must not change rows meanwhile, MySQL
+/// creates most functions only if it trusts their creator, and a connection gets its packet limit at login.
+const GLOBALS: [(&str, &str); 3] = [
+    ("max_allowed_packet", "1073741824"),
     ("event_scheduler", "OFF"),
     ("log_bin_trust_function_creators", "ON"),
 ];
@@ -131,86 +130,67 @@ impl RestoreTarget {
         })
     }
 
-    /// Marks the server, clears it for a logical copy, and returns the accounts that it had of its own.
-    pub(super) async fn begin(
-        &mut self,
-        method: BackupMethod,
-    ) -> Result<HashSet<String>, BackupError> {
+    /// Marks the server, records its own accounts, and sets [`GLOBALS`].
+    pub(super) async fn begin(&mut self) -> Result<(), BackupError> {
         let conn = &mut self.conn;
-        conn.run(&format!(
-            "CREATE DATABASE IF NOT EXISTS {MARKER} CHARACTER SET utf8mb4"
-        ))
-        .await?;
-        let table = format!("{MARKER}.own_account");
-        conn.run(&format!(
-            "CREATE TABLE IF NOT EXISTS {table} (name VARBINARY(500) PRIMARY KEY)"
-        ))
-        .await?;
-        let mut own: Vec<String> = conn.conn.query(format!("SELECT name FROM {table}")).await?;
-        if own.is_empty() {
-            own = account_names(conn)
-                .await?
-                .into_iter()
-                .map(|(_, name)| name)
-                .collect();
-            let rows = Vec::from_iter(own.iter().map(|name| format!("({})", quote_string(name))));
-            conn.run(&format!("INSERT INTO {table} VALUES {}", rows.join(", ")))
-                .await?;
+        journal::create(conn).await?;
+        if journal::read(conn, EntryKind::OwnAccount).await?.is_empty() {
+            let accounts = account_names(conn).await?.into_iter();
+            let own = accounts.map(|(_, name)| (name, String::new())).collect();
+            journal::write(conn, EntryKind::OwnAccount, &own).await?;
         }
-        let mut reverted = Vec::new();
-        for (name, wanted) in GLOBALS {
+        // A restore that was killed has not reverted them.
+        let mut before = journal::read(conn, EntryKind::Global).await?;
+        for (name, _) in GLOBALS {
             let now: Option<String> =
                 value(conn, &format!("SELECT CONCAT(@@global.{name})")).await?;
             if let Some(now) = now.filter(|now| now != "DISABLED") {
-                conn.run(&format!("SET GLOBAL {name} = {wanted}")).await?;
-                reverted.push(format!("GLOBAL {name} = {now}"));
+                before.entry(name.to_string()).or_insert(now);
             }
         }
-        self.reset = Some(format!("SET {}", reverted.join(", ")));
-        if method == BackupMethod::Physical {
-            // The replay applies those that commit. A clone of a replica also knows its source.
-            conn.roll_back_prepared().await?;
-            conn.run("RESET REPLICA ALL").await?;
-        } else {
-            conn.run("SET SESSION foreign_key_checks = 0").await?;
-            for database in user_databases(conn)
-                .await?
-                .iter()
-                .filter(|name| *name != MARKER)
-            {
+        journal::write(conn, EntryKind::Global, &before).await?;
+        let reverted = before
+            .iter()
+            .map(|(name, value)| format!("GLOBAL {name} = {value}"));
+        self.reset = Some(format!("SET {}", Vec::from_iter(reverted).join(", ")));
+        for (name, wanted) in GLOBALS
+            .iter()
+            .filter(|(name, _)| before.contains_key(*name))
+        {
+            conn.run(&format!("SET GLOBAL {name} = {wanted}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends what a physical copy has inherited from its source.
+    pub(super) async fn adopt_extracted_files(&mut self) -> Result<(), BackupError> {
+        // The replay applies those that commit.
+        self.conn.roll_back_prepared().await?;
+        Ok(self.conn.run("RESET REPLICA ALL").await?)
+    }
+
+    /// Drops what an earlier restore has loaded.
+    pub(super) async fn clear(&mut self) -> Result<(), BackupError> {
+        let conn = &mut self.conn;
+        journal::forget_progress(conn).await?;
+        conn.run("SET SESSION foreign_key_checks = 0").await?;
+        for database in user_databases(conn).await? {
+            if database != journal::DATABASE {
                 conn.run(&format!("DROP DATABASE {database}")).await?;
             }
         }
-        Ok(own.into_iter().collect())
+        Ok(())
     }
 
-    /// Opens a connection that accepts the largest statements. It gets the limit at its login.
-    pub(super) async fn connect_for_load(&mut self) -> Result<InstanceConn, BackupError> {
-        let limit: Option<u64> =
-            value(&mut self.conn, "SELECT @@global.max_allowed_packet").await?;
-        self.conn
-            .run("SET GLOBAL max_allowed_packet = 1073741824")
-            .await?;
-        let connected = connect(&self.login, &self.address.0, self.address.1).await;
-        self.conn
-            .run(&format!(
-                "SET GLOBAL max_allowed_packet = {}",
-                limit.unwrap_or(1 << 24)
-            ))
-            .await?;
-        connected
+    /// Opens another connection.
+    pub(super) async fn connect(&self) -> Result<InstanceConn, BackupError> {
+        connect(&self.login, &self.address.0, self.address.1).await
     }
 
     /// Reverts the global variables, on a new connection because a failed restore leaves the others in use.
     pub(super) async fn reset_globals(&self) {
         let Some(reset) = &self.reset else { return };
-        let done = async {
-            connect(&self.login, &self.address.0, self.address.1)
-                .await?
-                .run(reset)
-                .await
-                .map_err(failed)
-        };
+        let done = async { self.connect().await?.run(reset).await.map_err(failed) };
         let done = tokio::time::timeout(2 * CONNECT_TIMEOUT, done).await;
         if let Err(error) = done.map_err(failed).and_then(|result| result) {
             tracing::warn!(server = self.label, %error, reset, "cannot revert global variables");
@@ -221,9 +201,13 @@ impl RestoreTarget {
     pub(super) async fn finish(&mut self, state: &State) -> Result<Option<String>, BackupError> {
         let conn = &mut self.conn;
         let cluster = quote_string(&state.catalog.cluster);
+        conn.run("SET SESSION foreign_key_checks = 0").await?;
+        for database in user_databases(conn).await? {
+            if catalog::reshard::is_shadow_database(database.trim_matches('`')) {
+                conn.run(&format!("DROP DATABASE {database}")).await?;
+            }
+        }
         for sql in [
-            "SET SESSION foreign_key_checks = 0",
-            "DROP DATABASE IF EXISTS shardwright_move",
             "DELETE FROM shardwright_sys.reshard",
             &format!("DROP TABLE IF EXISTS shardwright_sys.{CHUNK_TABLE}"),
             &format!("REPLACE INTO shardwright_sys.owner (cluster) VALUES ({cluster})"),
@@ -242,9 +226,12 @@ impl RestoreTarget {
         }))
     }
 
-    /// Removes the marker. From now on the server's data is protected from other restores.
+    /// Removes the journal. From now on the server's data is protected from other restores.
     pub(super) async fn release(&mut self) -> Result<(), BackupError> {
-        Ok(self.conn.run(&format!("DROP DATABASE {MARKER}")).await?)
+        Ok(self
+            .conn
+            .run(&format!("DROP DATABASE {}", journal::DATABASE))
+            .await?)
     }
 }
 
@@ -267,7 +254,8 @@ async fn check_privileges(conn: &mut InstanceConn) -> Result<(), BackupError> {
 
 async fn check_empty(conn: &mut InstanceConn) -> Result<(), BackupError> {
     let mut databases = user_databases(conn).await?;
-    if databases.iter().any(|name| name == MARKER) && !handoff::has_proxies(conn).await? {
+    if databases.iter().any(|name| name == journal::DATABASE) && !handoff::has_proxies(conn).await?
+    {
         return Ok(());
     }
     // MariaDB's installer creates it.
@@ -302,7 +290,7 @@ async fn check_extracted(
     let has_begun = user_databases(conn)
         .await?
         .iter()
-        .any(|name| name == MARKER);
+        .any(|name| name == journal::DATABASE);
     if name.as_deref() == Some(backup)
         && place.is_none_or(|id| id == shard.0)
         && is_new

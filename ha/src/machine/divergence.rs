@@ -37,7 +37,15 @@ impl FailoverMachine {
             .replicas()
             .iter()
             .filter(|replica| replica.is_active());
+        let can_spare_one = shard
+            .replicas()
+            .iter()
+            .any(|other| set.is_trusted(other) && set.is_attached(other) && !set.has_failed(other));
         active.find_map(|replica| {
+            // Rows that differ do not keep a replica from storing what it acknowledges.
+            if replica.verification.difference.is_some() && !can_spare_one {
+                return None;
+            }
             // A replica of an earlier primary may have commits that this one lacks. A quarantine keeps those.
             set.reported(replica)?.source_if(shard.primary())?;
             let is_clean = set.errant(replica).is_none_or(|errant| errant.is_empty());

@@ -131,6 +131,8 @@ impl FailoverMachine {
             let is_due = is_repaired
                 && is_next
                 && !may_hold_only_copy
+                // Only an operator can tell which of the two servers has the right rows.
+                && replica.verification.difference.is_none()
                 && !self.unproven.contains(&replica.id);
             return is_due.then_some("its data has diverged from the primary's");
         }

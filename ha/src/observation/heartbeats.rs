@@ -70,6 +70,13 @@ impl<'a> ReplicaSet<'a> {
 
     /// Returns why a replica's GTIDs cannot be taken for its data, if they cannot.
     pub(crate) fn divergence(&self, replica: &Instance) -> Option<String> {
+        let change = self.shard.replication.change;
+        // The primary may have been the damaged one, so an operator can insist on this replica.
+        if let Some(difference) = &replica.verification.difference
+            && !change.is_some_and(|change| change.kind.accepts_data_loss())
+        {
+            return Some(difference.clone());
+        }
         let status = self
             .reported(replica)
             .filter(|_| replica.id != self.shard.primary().id)?;

@@ -41,6 +41,11 @@ impl ProgressCell {
         self.0.swap(&Self::new(stage).0);
     }
 
+    pub(super) fn add_bytes(&self, bytes: u64) {
+        let progress = self.get().0;
+        self.set_bytes(progress.done_bytes + bytes, progress.total_bytes);
+    }
+
     /// Sets the byte counts. A dump can be larger than its estimate.
     pub(super) fn set_bytes(&self, done: u64, total: u64) {
         let (progress, updated_at) = &mut *self.0.borrow_mut();
@@ -50,7 +55,7 @@ impl ProgressCell {
     }
 }
 
-/// An attempt to copy the primary of `shard` to `target`.
+/// An attempt to copy `shard` to `target`.
 pub(super) struct Attempt<'a> {
     pub meta: &'a dyn MetaService,
     pub logins: &'a LoginSource,

@@ -2,7 +2,10 @@
 
 use super::attempt::Attempt;
 use crate::server::{InstanceConn, InstanceError};
-use errors::number::{ER_PARSE_ERROR, ER_RESTART_SERVER_FAILED, ER_SERVER_SHUTDOWN};
+use catalog::{Instance, InstanceId};
+use errors::number::{
+    ER_OPTION_PREVENTS_STATEMENT, ER_PARSE_ERROR, ER_RESTART_SERVER_FAILED, ER_SERVER_SHUTDOWN,
+};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
@@ -13,17 +16,25 @@ use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The shard's term and the primary's transactions when this process last started a clone for the job.
-pub(super) type LastClone = RefCell<Option<(u16, GtidSet)>>;
+/// The clone that this process has last started for the job.
+pub(super) type LastClone = RefCell<Option<StartedClone>>;
 
-/// Clones the primary to `server`, the locked target. Returns the locked connection after the restart.
+pub(super) struct StartedClone {
+    term: u16,
+    donor: InstanceId,
+    /// The donor's transactions before the clone.
+    gtids: GtidSet,
+}
+
+/// Clones `donor` to `server`, the locked target. Returns the locked connection after the restart.
 pub(super) async fn run(
     attempt: &Attempt<'_>,
     mut server: InstanceConn,
+    donor: &Instance,
     last: &LastClone,
 ) -> Result<InstanceConn, JobError> {
-    if !is_cloned(attempt, &mut server, last).await? {
-        clone(attempt, &mut server, last).await?;
+    if !is_cloned(attempt, &mut server, donor, last).await? {
+        clone(attempt, &mut server, donor, last).await?;
         // The attempt's stall timeout bounds both waits.
         while server.run("DO 0").await.is_ok() {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -32,7 +43,7 @@ pub(super) async fn run(
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         server = attempt.lock_target().await?;
-        if !is_cloned(attempt, &mut server, last).await? {
+        if !is_cloned(attempt, &mut server, donor, last).await? {
             let name = &attempt.target.name;
             let why = format!(
                 "the clone to instance {name} did not complete; see the server's error log"
@@ -41,19 +52,26 @@ pub(super) async fn run(
         }
     }
     server.forget_donor().await?;
+    tracing::info!(
+        instance = attempt.target.name,
+        donor = donor.name,
+        "copied an instance"
+    );
     Ok(server)
 }
 
-/// Returns true if the server runs on a complete clone that this job made of the current primary.
+/// Returns true if the server runs on a complete clone that this job made of `donor` in this term.
 async fn is_cloned(
     attempt: &Attempt<'_>,
     server: &mut InstanceConn,
+    donor: &Instance,
     last: &LastClone,
 ) -> Result<bool, JobError> {
     let executed = server.executed().await?;
     // The GTIDs are reset before a clone. This test also works with performance_schema off.
-    if let Some((term, donor)) = &*last.borrow() {
-        return Ok(*term == attempt.shard.term && !executed.is_empty() && executed.contains(donor));
+    if let Some(started) = &*last.borrow() {
+        let is_current = started.term == attempt.shard.term && started.donor == donor.id;
+        return Ok(is_current && !executed.is_empty() && executed.contains(&started.gtids));
     }
     if executed.is_empty() || !has_plugin(server).await? {
         return Ok(false);
@@ -72,13 +90,13 @@ async fn is_cloned(
         "SELECT 1 FROM performance_schema.clone_status WHERE STATE = 'Completed' AND SOURCE = {} \
          AND UNIX_TIMESTAMP(BEGIN_TIME) * 1000 >= {started_at_ms} \
          AND GTID_SUBSET(@@global.gtid_executed, GTID_EXECUTED)",
-        donor_address(attempt)
+        donor_address(donor)
     );
     Ok(server.rows(&sql).await.is_ok_and(|rows| !rows.is_empty()))
 }
 
-fn donor_address(attempt: &Attempt<'_>) -> String {
-    let (host, port) = attempt.shard.primary().address();
+fn donor_address(donor: &Instance) -> String {
+    let (host, port) = donor.address();
     quote_string(&format!("{host}:{port}"))
 }
 
@@ -97,32 +115,51 @@ async fn install_plugin(server: &mut InstanceConn) -> Result<(), InstanceError> 
     Ok(())
 }
 
+/// Installs the plugin on the donor, and returns its transactions.
+async fn prepare_donor(attempt: &Attempt<'_>, donor: &Instance) -> Result<GtidSet, JobError> {
+    let mut server = attempt.connect(donor).await?;
+    match install_plugin(&mut server).await {
+        Err(error) if error.code() == Some(ER_OPTION_PREVENTS_STATEMENT) => {
+            // `read_only` stays on, and the failover leader corrects this if the proxy dies here.
+            server.run("SET GLOBAL super_read_only = OFF").await?;
+            let installed = install_plugin(&mut server).await;
+            server.run("SET GLOBAL super_read_only = ON").await?;
+            installed?;
+        }
+        installed => installed?,
+    }
+    Ok(server.executed().await?)
+}
+
 /// Runs the clone, after which the server shuts down.
 async fn clone(
     attempt: &Attempt<'_>,
     server: &mut InstanceConn,
+    donor: &Instance,
     last: &LastClone,
 ) -> Result<(), JobError> {
-    let primary = attempt.shard.primary();
     let login = attempt.login()?;
-    let mut donor = attempt.connect(primary).await?;
-    install_plugin(&mut donor).await?;
-    let donor_gtids = donor.executed().await?;
-    drop(donor);
-    attempt.progress.set_stage("cloning");
+    let started = StartedClone {
+        term: attempt.shard.term,
+        donor: donor.id,
+        gtids: prepare_donor(attempt, donor).await?,
+    };
+    attempt
+        .progress
+        .set_stage(&format!("cloning {}", donor.name));
     attempt.isolate(server).await?;
     install_plugin(server).await?;
     match server.run("RESET BINARY LOGS AND GTIDS").await {
         Err(error) if error.code() == Some(ER_PARSE_ERROR) => server.run("RESET MASTER").await?,
         other => other?,
     }
-    last.replace(Some((attempt.shard.term, donor_gtids)));
-    // The primary's events must not run after the restart.
+    last.replace(Some(started));
+    // The donor's events must not run after the restart.
     server.run("SET PERSIST_ONLY super_read_only = ON").await?;
     server
         .run(&format!(
             "SET GLOBAL clone_valid_donor_list = {}",
-            donor_address(attempt)
+            donor_address(donor)
         ))
         .await?;
     // The recipient sends the management password to whichever server it accepts as the donor.
@@ -132,7 +169,7 @@ async fn clone(
     }
     server.run("SET SESSION lock_wait_timeout = 60").await?;
     let [user, host, password] =
-        [&login.user, &primary.host, &login.password].map(|t| quote_string(t));
+        [&login.user, &donor.host, &login.password].map(|t| quote_string(t));
     let tls = if login.tls_ca.is_some() {
         " REQUIRE SSL"
     } else {
@@ -140,7 +177,7 @@ async fn clone(
     };
     let sql = format!(
         "CLONE INSTANCE FROM {user}@{host}:{} IDENTIFIED BY {password}{tls}",
-        primary.port
+        donor.port
     );
     let observer = attempt.connect(attempt.target).await?;
     let result = tokio::select! {
@@ -160,7 +197,7 @@ async fn clone(
             let error = error.to_string().replace(&password, "'***'");
             return Err(JobError::Transient(format!(
                 "cannot clone {} to {name}: {error}",
-                primary.name
+                donor.name
             )));
         }
     };

@@ -1,126 +1,109 @@
-//! Provisions a MariaDB server from a dump of the primary's snapshot.
+//! Provisions a MariaDB server from the dump of another instance's snapshot.
 
-use super::attempt::{Attempt, ProgressCell};
+use super::attempt::Attempt;
+use super::dump_target::{self, DumpWriter};
 use crate::server::{InstanceConn, InstanceError};
 use crate::snapshot::{
-    ServerSnapshot, SnapshotError, SnapshotPurpose, StatementSink, user_databases,
+    ServerSnapshot, SnapshotConns, SnapshotError, SnapshotPurpose, StatementSink,
 };
-use errors::number::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID};
+use bulk::{BulkEngine, ClusterShards};
+use catalog::Instance;
+use catalog::reshard::ReshardLimits;
+use futures_util::future::try_join_all;
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
-use shard::ShardDirectory;
+use std::time::Duration;
 
-/// The position of a partial copy. No primary has it, so the server cannot pass for a replica.
-const PARTIAL_COPY_GTID: &str = "4294967295-1-1";
-const INVALID_OBJECT: [u16; 4] = [
-    ER_NO_SUCH_TABLE,
-    ER_BAD_FIELD_ERROR,
-    ER_SP_DOES_NOT_EXIST,
-    ER_VIEW_INVALID,
-];
+/// The connections that copy rows from a replica, and from the primary.
+const REPLICA_READERS: usize = 4;
+const PRIMARY_READERS: usize = 2;
+/// The pause after each statement while the primary is overloaded. The copy does not stop, because its open
+/// snapshot burdens the primary too.
+const OVERLOAD_PAUSE: Duration = Duration::from_secs(2);
 
-impl From<SnapshotError> for JobError {
-    fn from(error: SnapshotError) -> Self {
-        match error {
-            SnapshotError::Unsupported(why) => JobError::Permanent(why),
-            other => JobError::Transient(other.to_string()),
-        }
-    }
+/// Writes rows no faster than the donor can spare them.
+struct ThrottledWriter<'a> {
+    writer: DumpWriter<'a>,
+    /// `None` for a replica, which serves no writes.
+    throttle: Option<&'a BulkEngine>,
 }
 
-/// Runs the statements of a dump on the target.
-struct Restore<'a> {
-    server: &'a mut InstanceConn,
-    progress: &'a ProgressCell,
-    done_bytes: u64,
-    total_bytes: u64,
-}
-
-impl StatementSink for Restore<'_> {
+impl StatementSink for ThrottledWriter<'_> {
     async fn write(&mut self, object: &str, statement: &[u8]) -> Result<(), SnapshotError> {
-        if let Err(error) = self.server.conn.query_drop(statement).await {
-            let error = InstanceError::from(error);
-            let why = format!("cannot restore {object}: {error}");
-            if error
-                .code()
-                .is_some_and(|code| INVALID_OBJECT.contains(&code))
-            {
-                return Err(SnapshotError::Unsupported(format!(
-                    "{why}; repair or drop it on the primary"
-                )));
-            }
-            return Err(SnapshotError::Interrupted(why));
+        if let Some(throttle) = self.throttle {
+            throttle.yield_to_load(OVERLOAD_PAUSE).await;
         }
-        self.done_bytes += statement.len() as u64;
-        self.progress.set_bytes(self.done_bytes, self.total_bytes);
-        Ok(())
+        self.writer.write(object, statement).await
     }
 }
 
-/// Replaces the databases, accounts and GTID position of `server`, the locked target, with the primary's.
+fn start_throttle(attempt: &Attempt<'_>, shards: ClusterShards) -> BulkEngine {
+    let engine = BulkEngine::start(shards, vec![attempt.shard.id]);
+    let defaults = ReshardLimits::default();
+    // Such a commit would wait for this very replica.
+    let commits_wait = attempt.catalog.setting("without_replica") == Some("wait");
+    engine.set_limits(ReshardLimits {
+        replica_lag_s_max: 0,
+        commit_ms_max: if commits_wait {
+            0
+        } else {
+            defaults.commit_ms_max
+        },
+        ..defaults
+    });
+    engine
+}
+
+/// Replaces the databases, accounts and GTID position of `server`, the locked target, with the donor's.
 pub(super) async fn run(
     attempt: &Attempt<'_>,
     server: &mut InstanceConn,
-    shards: &ShardDirectory,
+    donor: &Instance,
+    shards: ClusterShards,
 ) -> Result<(), JobError> {
-    let shard = attempt.shard;
     let progress = attempt.progress;
-    let handle = shards
-        .shard_or_external(&shard.name)
-        .filter(|handle| handle.is_current(shard));
-    let unknown = || {
-        JobError::Transient(format!(
-            "this proxy is not connected to shard {}",
-            shard.name
-        ))
+    let is_primary = donor.id == attempt.shard.primary().id;
+    let readers = if is_primary {
+        PRIMARY_READERS
+    } else {
+        REPLICA_READERS
     };
-    let handle = handle.ok_or_else(unknown)?;
+    let login = shards.login(attempt.shard.id);
+    let login = login.map_err(|error| JobError::Transient(error.to_string()))?;
     let packet_max = server.conn.query_first("SELECT @@max_allowed_packet").await;
     let packet_max: usize = packet_max.map_err(InstanceError::from)?.unwrap_or(1 << 20);
 
     // The snapshot comes first, so that a refusal leaves the target as it is.
-    progress.set_stage("taking a snapshot");
-    let primary = shard.primary();
-    let reader = attempt.connect(primary).await?;
-    let locker = attempt.connect(primary).await?;
-    let login = handle.privileged_login();
-    let snapshot =
-        ServerSnapshot::take(reader, locker, login, SnapshotPurpose::Replica, packet_max).await?;
+    progress.set_stage(&format!("taking a snapshot of {}", donor.name));
+    let conns = SnapshotConns {
+        readers: try_join_all((0..readers).map(|_| attempt.connect(donor))).await?,
+        locker: attempt.connect(donor).await?,
+        login: &login.for_instance(&donor.host, donor.port),
+    };
+    let mut snapshot = ServerSnapshot::take(conns, SnapshotPurpose::Replica, packet_max).await?;
+    let position = snapshot.position.clone();
+    dump_target::clear(attempt, server).await?;
 
-    progress.set_stage("dropping the old data");
-    attempt.isolate(server).await?;
-    server
-        .run("SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60, max_statement_time = 0")
-        .await?;
-    server.run("RESET MASTER").await?;
-    server
-        .run(&format!(
-            "SET GLOBAL gtid_slave_pos = '{PARTIAL_COPY_GTID}'"
-        ))
-        .await?;
-    for database in user_databases(server).await? {
-        server.run(&format!("DROP DATABASE {database}")).await?;
-    }
-
-    progress.set_stage("copying");
-    let state = snapshot.position.clone();
-    let total_bytes = snapshot.estimated_bytes();
+    progress.set_stage(&format!("copying {}", donor.name));
+    progress.set_bytes(0, snapshot.estimated_bytes());
+    let mut conns = dump_target::connect_writers(attempt, server, readers).await?;
     snapshot
-        .dump(&mut Restore {
-            server,
-            progress,
-            done_bytes: 0,
-            total_bytes,
-        })
+        .dump_head(&mut DumpWriter { server, progress })
         .await?;
-    // The server refuses this if anything else has written to it since the reset.
-    server
-        .run(&format!("SET GLOBAL gtid_binlog_state = '{state}'"))
+    let throttle = is_primary.then(|| start_throttle(attempt, shards));
+    let mut writers = Vec::from_iter(conns.iter_mut().map(|server| ThrottledWriter {
+        writer: DumpWriter { server, progress },
+        throttle: throttle.as_ref(),
+    }));
+    dump_target::while_locked(server, snapshot.dump_rows(&mut writers)).await?;
+    snapshot
+        .dump_tail(&mut DumpWriter { server, progress })
         .await?;
-    Ok(server
-        .run(&format!(
-            "SET GLOBAL gtid_slave_pos = '{}'",
-            state.position()
-        ))
-        .await?)
+    dump_target::set_position(server, &position).await?;
+    tracing::info!(
+        instance = attempt.target.name,
+        donor = donor.name,
+        "copied an instance"
+    );
+    Ok(())
 }

@@ -1,16 +1,20 @@
 //! Reads the definitions of a server's databases, tables, sequences and stored objects.
 
-use super::rows::{DumpedColumn, RowSource};
-use super::{SnapshotError, SnapshotPurpose};
+use super::rows::{DumpedColumn, RowSource, RowWrite};
+use super::sink::SnapshotError;
 use crate::server::{InstanceConn, InstanceError};
+use bulk::primary_key::PrimaryKey;
 use catalog::TableName;
+use catalog::definition::Column;
 use catalog::stream::CHUNK_TABLE;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use schema::exact_definition;
 use schema::show_create::without_auto_increment_counter;
 use shard::{ConnClass, Login, ServerConn, ShardError};
+use sql::Flavor;
 use sql::ident::{quote_name, quote_qualified};
+use sql::shown_table::ShownTable;
 use std::collections::HashMap;
 use std::rc::Rc;
 
@@ -32,8 +36,38 @@ const UNVERSIONED_BYTES_MAX: u64 = 16 << 20;
 /// The columns of each table, by its qualified and quoted name.
 type Columns = HashMap<String, Vec<DumpedColumn>>;
 
+/// What a dump is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SnapshotPurpose {
+    /// A MariaDB replica: no XA branch is prepared at the position, and the dump replaces all accounts.
+    Replica,
+    /// A backup, whose binlog starts before the snapshot and supplies prepared XA branches and changes of
+    /// accounts. The dump adds accounts, except those of proxies, and includes small non-transactional
+    /// tables.
+    Backup,
+}
+
+/// When a table's rows are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum RowCoverage {
+    /// At any time, from the snapshot.
+    Snapshot,
+    /// While commits are blocked, because its engine has no snapshots.
+    Locked,
+    /// Last: a sequence only advances, so a later value is as good.
+    Sequence,
+}
+
+/// A table of the `mysql` database that stores accounts, routines or events.
+pub(super) struct SystemTable {
+    pub rows: RowSource,
+    /// The condition that selects the rows.
+    pub filter: String,
+}
+
 /// A table or sequence.
 pub(super) struct DumpedTable {
+    pub name: TableName,
     /// The `USE` statement that precedes `create`.
     pub select_database: String,
     /// The exact `CREATE TABLE`.
@@ -42,8 +76,11 @@ pub(super) struct DumpedTable {
     pub rows: RowSource,
     /// The approximate size of the rows.
     pub bytes: u64,
-    /// False if a snapshot does not cover the rows.
-    pub is_transactional: bool,
+    /// The approximate size of one row; 0 if it is not known.
+    pub row_bytes: u64,
+    /// The leading columns of the primary key, by which the rows are divided into chunks.
+    pub chunk_key: Option<PrimaryKey>,
+    coverage: RowCoverage,
     /// The output of `SHOW CREATE TABLE`.
     shown: String,
 }
@@ -72,14 +109,25 @@ pub(super) struct Definitions {
     pub views: Vec<StoredObject>,
     /// Triggers.
     pub triggers: Vec<StoredObject>,
-    /// Routines, unless `system_tables` has them.
+    /// For a backup, the routines.
     pub routines: Vec<StoredObject>,
-    /// Events, unless `system_tables` has them.
+    /// For a backup, the events.
     pub events: Vec<StoredObject>,
-    /// For a replica, the tables that store accounts, routines and events.
-    system_tables: Vec<RowSource>,
+    /// What a MariaDB replica copies instead of accounts, routines and events.
+    pub system_tables: Vec<SystemTable>,
+    /// True if a backup leaves out the table of the change stream.
+    omits_table: bool,
     /// InnoDB's id of each table and partition.
     table_ids: HashMap<String, u64>,
+}
+
+/// A row of `information_schema.TABLES`.
+struct ListedTable {
+    name: TableName,
+    kind: String,
+    engine: String,
+    bytes: u64,
+    row_bytes: u64,
 }
 
 /// Returns the condition that `column` names a database of users or of the cluster.
@@ -121,51 +169,41 @@ impl Definitions {
             databases.push(bytes(&show(reader, "DATABASE", &name).await?, 1));
         }
         let mut columns = read_columns(reader).await?;
-        let filter = is_user_database("TABLE_SCHEMA");
-        // Defaults refer to sequences.
-        let sql = format!(
-            "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, IFNULL(ENGINE, ''), IFNULL(DATA_LENGTH, 0) \
-             FROM information_schema.TABLES WHERE {filter} ORDER BY TABLE_TYPE <> 'SEQUENCE'"
-        );
-        let listed: Vec<(String, String, String, String, u64)> = reader.conn.query(sql).await?;
         let mut tables = Vec::new();
         let mut views = Vec::new();
         let mut unversioned_bytes = 0;
+        let mut omits_table = false;
         let is_backup = purpose == SnapshotPurpose::Backup;
-        for (database, table, kind, engine, size) in listed {
-            if is_backup && database == "shardwright_sys" && table == CHUNK_TABLE {
+        for listed in list_tables(reader).await? {
+            let name = &listed.name;
+            if is_backup && *name == TableName::new("shardwright_sys", CHUNK_TABLE) {
+                omits_table = true;
                 continue;
             }
-            let name = TableName::new(database.as_str(), table.as_str());
-            let is_transactional = match (kind.as_str(), engine.as_str()) {
+            let coverage = match (listed.kind.as_str(), listed.engine.as_str()) {
                 ("VIEW", _) => {
-                    views.push(read_object(reader, "VIEW", &name).await?);
+                    views.push(read_object(reader, "VIEW", name).await?);
                     continue;
                 }
-                ("SEQUENCE", _) | ("BASE TABLE", "InnoDB") => true,
+                ("SEQUENCE", _) => RowCoverage::Sequence,
+                ("BASE TABLE", "InnoDB") => RowCoverage::Snapshot,
                 ("SYSTEM VERSIONED", _) => {
                     let why = "is system-versioned; drop its versioning";
-                    return Err(unsupported(&name, why));
+                    return Err(unsupported(name, why));
                 }
                 (_, engine) => {
-                    unversioned_bytes += size;
+                    unversioned_bytes += listed.bytes;
                     let fits = UNVERSIONED_ENGINES.contains(&engine)
                         && unversioned_bytes <= UNVERSIONED_BYTES_MAX;
                     if !is_backup || !fits {
-                        return Err(unsupported(
-                            &name,
-                            "is not a readable InnoDB table; convert it to InnoDB",
-                        ));
+                        let why = "is not a readable InnoDB table; convert it to InnoDB";
+                        return Err(unsupported(name, why));
                     }
-                    false
+                    RowCoverage::Locked
                 }
             };
             let columns = columns.remove(&name.quoted()).unwrap_or_default();
-            let table = DumpedTable::read(reader, login, &name, columns, size).await?;
-            tables.push(DumpedTable {
-                is_transactional,
-                ..table
-            });
+            tables.push(DumpedTable::read(reader, login, listed, columns, coverage).await?);
         }
         let mut all = Self {
             databases,
@@ -174,24 +212,26 @@ impl Definitions {
             triggers: read_objects(reader, "TRIGGER", "'TRIGGER'", "ACTION_ORDER").await?,
             routines: Vec::new(),
             events: Vec::new(),
-            system_tables: Vec::new(),
+            system_tables: system_tables(columns),
+            omits_table,
             table_ids: table_ids(reader).await?,
         };
         if is_backup {
             all.routines = read_objects(reader, "ROUTINE", "ROUTINE_TYPE", "ROUTINE_TYPE").await?;
             all.events = read_objects(reader, "EVENT", "'EVENT'", "EVENT_NAME").await?;
-        } else {
-            all.system_tables = system_tables(columns);
         }
         Ok(all)
     }
 
-    /// Returns the tables whose rows must be read while commits are blocked.
-    pub(super) fn locked_tables(&self) -> impl Iterator<Item = &RowSource> {
-        let unversioned = self.tables.iter().filter(|table| !table.is_transactional);
-        self.system_tables
-            .iter()
-            .chain(unversioned.map(|table| &table.rows))
+    pub(super) fn tables_with(&self, coverage: RowCoverage) -> impl Iterator<Item = &DumpedTable> {
+        let tables = self.tables.iter();
+        tables.filter(move |table| table.coverage == coverage)
+    }
+
+    /// Returns true if the dump is complete, and the account may read all system tables of MariaDB.
+    pub(super) fn can_start_replica(&self) -> bool {
+        let is_readable = |table: &SystemTable| !table.rows.columns.is_empty();
+        !self.omits_table && self.system_tables.iter().all(is_readable)
     }
 
     /// Fails if another table has taken a table's name, since the dump may then have read the wrong one.
@@ -210,10 +250,11 @@ impl DumpedTable {
     async fn read(
         reader: &mut InstanceConn,
         login: &Login,
-        name: &TableName,
+        listed: ListedTable,
         columns: Vec<DumpedColumn>,
-        size: u64,
+        coverage: RowCoverage,
     ) -> Result<Self, SnapshotError> {
+        let name = &listed.name;
         if columns.is_empty() {
             return Err(unsupported(
                 name,
@@ -231,14 +272,17 @@ impl DumpedTable {
         Ok(Self {
             select_database: format!("USE {}", quote_name(&name.database)),
             create,
+            chunk_key: chunk_key(&shown, &columns),
             rows: RowSource {
                 name: name.quoted(),
                 columns,
-                system_filter: None,
+                write: RowWrite::Insert,
             },
-            bytes: size,
-            is_transactional: true,
+            bytes: listed.bytes,
+            row_bytes: listed.row_bytes,
+            coverage,
             shown,
+            name: listed.name,
         })
     }
 
@@ -253,6 +297,42 @@ impl DumpedTable {
         }
         Err(changed(&self.rows.name))
     }
+}
+
+/// Returns as many leading columns of the primary key as a server can read in ascending order.
+fn chunk_key(shown: &str, columns: &[DumpedColumn]) -> Option<PrimaryKey> {
+    let shown = ShownTable::parse(shown, Flavor::default())?;
+    let primary = shown.items.iter().find(|item| item.is_primary_key())?;
+    let leading = primary.parts.iter().map_while(|part| {
+        let is_ordered = part.prefix.is_none() && !part.is_descending;
+        let name = part.column.as_ref().filter(|_| is_ordered)?;
+        let column = &columns
+            .iter()
+            .find(|c| c.definition.name == *name)?
+            .definition;
+        PrimaryKey::of_columns(&[column]).is_ok().then_some(column)
+    });
+    let leading = Vec::from_iter(leading);
+    let key = PrimaryKey::of_columns(&leading).ok();
+    key.filter(|_| !leading.is_empty())
+}
+
+async fn list_tables(reader: &mut InstanceConn) -> Result<Vec<ListedTable>, SnapshotError> {
+    let filter = is_user_database("TABLE_SCHEMA");
+    // Defaults refer to sequences.
+    let sql = format!(
+        "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, IFNULL(ENGINE, ''), IFNULL(DATA_LENGTH, 0), \
+         IFNULL(AVG_ROW_LENGTH, 0) FROM information_schema.TABLES WHERE {filter} \
+         ORDER BY TABLE_TYPE <> 'SEQUENCE'"
+    );
+    let listed = |row: Row| ListedTable {
+        name: TableName::new(text(&row, 0), text(&row, 1)),
+        kind: text(&row, 2),
+        engine: text(&row, 3),
+        bytes: text(&row, 4).parse().unwrap_or_default(),
+        row_bytes: text(&row, 5).parse().unwrap_or_default(),
+    };
+    Ok(reader.conn.query_map(sql, listed).await?)
 }
 
 fn unsupported(table: &TableName, why: &str) -> SnapshotError {
@@ -304,22 +384,26 @@ async fn table_ids(reader: &mut InstanceConn) -> Result<HashMap<String, u64>, Sn
 async fn read_columns(reader: &mut InstanceConn) -> Result<Columns, SnapshotError> {
     let filter = is_user_database("TABLE_SCHEMA");
     let sql = format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS \
+        "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, COLUMN_TYPE, IFNULL(COLLATION_NAME, '') \
+         FROM information_schema.COLUMNS \
          WHERE ({filter} OR TABLE_SCHEMA = 'mysql') AND IFNULL(GENERATION_EXPRESSION, '') = '' \
          ORDER BY ORDINAL_POSITION"
     );
-    let listed: Vec<(String, String, String, String)> = reader.conn.query(sql).await?;
     let mut columns = Columns::new();
-    for (database, table, column, data_type) in listed {
-        let list = columns
-            .entry(quote_qualified(&database, &table))
-            .or_default();
-        list.push(DumpedColumn::new(column, &data_type));
+    for row in reader.conn.query::<Row, _>(sql).await? {
+        let table = quote_qualified(&text(&row, 0), &text(&row, 1));
+        let column = DumpedColumn::new(Column {
+            name: text(&row, 2),
+            data_type: text(&row, 3),
+            collation: text(&row, 4),
+            ..Column::default()
+        });
+        columns.entry(table).or_default().push(column);
     }
     Ok(columns)
 }
 
-fn system_tables(mut columns: Columns) -> Vec<RowSource> {
+fn system_tables(mut columns: Columns) -> Vec<SystemTable> {
     // Replication accounts are local to a primary.
     let accounts =
         GRANT_TABLES.map(|table| (table, r"User NOT LIKE 'shardwright\_repl\_%'".to_string()));
@@ -329,16 +413,17 @@ fn system_tables(mut columns: Columns) -> Vec<RowSource> {
         let mut columns = columns.remove(&name).unwrap_or_default();
         for status in columns
             .iter_mut()
-            .filter(|c| table == "event" && c.name() == "status")
+            .filter(|c| table == "event" && c.definition.name == "status")
         {
             // ENABLED becomes SLAVESIDE_DISABLED, as in replication.
             status.expression = "IF(status = 'ENABLED', 3, CAST(status AS UNSIGNED))".to_string();
         }
-        RowSource {
+        let rows = RowSource {
             name,
             columns,
-            system_filter: Some(filter),
-        }
+            write: RowWrite::Replace,
+        };
+        SystemTable { rows, filter }
     };
     accounts.into_iter().chain(programs).map(source).collect()
 }

@@ -1,7 +1,8 @@
 //! Dumps the rows of a table as statements that restore every value exactly.
 
-use super::{SnapshotError, StatementSink};
+use super::sink::{SnapshotError, StatementSink};
 use crate::server::InstanceConn;
+use catalog::definition::Column;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Row, Value};
 use sql::ident::{quote_name, quote_names};
@@ -25,17 +26,17 @@ enum LiteralKind {
 
 /// A column that is not generated.
 pub(super) struct DumpedColumn {
-    name: String,
+    /// Its name, type and collation.
+    pub definition: Column,
     /// The expression that reads the column.
     pub expression: String,
     kind: LiteralKind,
 }
 
 impl DumpedColumn {
-    /// Describes a column by its `DATA_TYPE` in `information_schema`.
-    pub(super) fn new(name: String, data_type: &str) -> Self {
-        let quoted = quote_name(&name);
-        let (expression, kind) = match data_type {
+    pub(super) fn new(definition: Column) -> Self {
+        let quoted = quote_name(&definition.name);
+        let (expression, kind) = match definition.base_type() {
             // The text of a FLOAT has only six digits.
             "float" | "double" => (format!("CAST({quoted} AS DOUBLE)"), LiteralKind::Text),
             "bit" | "enum" | "set" => (format!("CAST({quoted} AS UNSIGNED)"), LiteralKind::Integer),
@@ -48,16 +49,19 @@ impl DumpedColumn {
             _ => (quoted, LiteralKind::Binary),
         };
         Self {
-            name,
+            definition,
             expression,
             kind,
         }
     }
+}
 
-    /// Returns the column's name.
-    pub(super) fn name(&self) -> &str {
-        &self.name
-    }
+/// How dumped rows are written.
+#[derive(Clone, Copy)]
+pub(super) enum RowWrite {
+    Insert,
+    /// Over the rows that a new server has of its own.
+    Replace,
 }
 
 /// The rows to dump from one table.
@@ -66,8 +70,7 @@ pub(super) struct RowSource {
     pub name: String,
     /// The columns.
     pub columns: Vec<DumpedColumn>,
-    /// For a table of the `mysql` database, the condition that selects the rows. They replace existing ones.
-    pub system_filter: Option<String>,
+    pub write: RowWrite,
 }
 
 fn push_literal(out: &mut Vec<u8>, kind: LiteralKind, value: &[u8]) {
@@ -109,22 +112,23 @@ fn cell(row: &Row, index: usize) -> Option<&[u8]> {
     }
 }
 
-/// Streams the rows to `sink`, in statements that are shorter than `packet_max`.
+/// Streams the rows that meet `filter` to `sink`, in statements that are shorter than `packet_max`.
 pub(super) async fn dump(
     reader: &mut InstanceConn,
     table: &RowSource,
+    filter: &str,
     packet_max: usize,
     sink: &mut impl StatementSink,
 ) -> Result<(), SnapshotError> {
     let name = &table.name;
     let columns = &table.columns;
-    let (verb, filter) = table
-        .system_filter
-        .as_deref()
-        .map_or(("INSERT", "TRUE"), |f| ("REPLACE", f));
+    let verb = match table.write {
+        RowWrite::Insert => "INSERT",
+        RowWrite::Replace => "REPLACE",
+    };
     let head = format!(
         "{verb} INTO {name} ({}) VALUES ",
-        quote_names(columns.iter().map(|c| &c.name))
+        quote_names(columns.iter().map(|c| &c.definition.name))
     );
     let list = Vec::from_iter(columns.iter().map(|c| c.expression.as_str())).join(", ");
     let mut rows = reader
@@ -160,7 +164,7 @@ pub(super) async fn dump(
                     documents_cost += push_document(&mut statement, value).map_err(|why| {
                         SnapshotError::Unsupported(format!(
                             "a JSON document in column {} of {name} cannot be dumped exactly, because {why}",
-                            column.name
+                            column.definition.name
                         ))
                     })?;
                 }
@@ -200,7 +204,7 @@ async fn assign(
         let mut statement = format!("SET {variable} = CONCAT({start}, ").into_bytes();
         push_literal(&mut statement, LiteralKind::Binary, piece);
         statement.push(b')');
-        sink.write(table, &statement).await?;
+        sink.write_assignment(table, &statement).await?;
     }
     Ok(())
 }

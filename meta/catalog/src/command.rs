@@ -11,7 +11,9 @@ use crate::job::{DdlPhase, Effect, Job, JobId, JobTransition, NewJob, ShardProgr
 use crate::model::*;
 use crate::partition_job::PartitionCommand;
 use crate::read_preference::ReadPreference;
-use crate::replication::{InstanceCommand, LeaderCommand};
+use crate::replication::{
+    InstanceCommand, LeaderCommand, VerificationCommand, VerificationOutcome,
+};
 use crate::reshard::{NewReshard, ReshardStep};
 use crate::routine::{RoutineId, StoredRoutine};
 use crate::silence::Silence;
@@ -132,6 +134,8 @@ pub enum Command {
         /// Job id.
         job: JobId,
     },
+    /// Starts or ends the comparison of a replica with its primary.
+    Verification(VerificationCommand),
     /// Removes a job without applying its effect.
     AbandonJob {
         /// Job id.
@@ -295,6 +299,9 @@ impl Command {
             Command::FinishJob { .. } | Command::Index(IndexCommand::Finish(_)) => true,
             Command::Partition(PartitionCommand::Finish(_)) => true,
             Command::EndBackupJob { completed, .. } => *completed,
+            Command::Verification(VerificationCommand::End { outcome, .. }) => {
+                *outcome == VerificationOutcome::Equal
+            }
             Command::AsJobOwner { command, .. } => command.finishes_job(),
             Command::JobSteps(steps) => steps.iter().any(Command::finishes_job),
             _ => false,
@@ -374,6 +381,7 @@ impl Command {
             Command::StartBackupJob(job) => job.text(),
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
             Command::FinishJob { .. } | Command::SetAlterStage(..) => return None,
+            Command::Verification(command) => return command.audit_text(),
             Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
         })
     }

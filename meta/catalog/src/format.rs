@@ -7,7 +7,7 @@
 use crate::index_job::IndexCommand;
 use crate::job::Effect;
 use crate::replication::LeaderCommand;
-use crate::settings::CONSISTENT_READ_USERS;
+use crate::settings::{CONSISTENT_READ_USERS, REPLICA_VERIFY_INTERVAL};
 use crate::{Catalog, Change, Command, Rejected};
 
 /// The format of a catalog to which no command has been applied yet.
@@ -78,7 +78,14 @@ impl Command {
             Command::Stream(_) => 8,
             Command::Set { name, .. } if name == CONSISTENT_READ_USERS => 9,
             Command::Leader(LeaderCommand::Step { step, .. }) if step.is_about_divergence() => 10,
+            Command::Verification(_) => 10,
+            Command::Set { name, .. } if name == REPLICA_VERIFY_INTERVAL => 10,
             Command::AsJobOwner { command, .. } => command.format(),
+            Command::StartReshard(job)
+                if job.tables.iter().any(|table| table.has_own_databases) =>
+            {
+                10
+            }
             Command::StartReshard(job)
                 if job.conversion().is_some_and(|(_, c)| c.time.is_some()) =>
             {

@@ -225,17 +225,38 @@ impl JobHistory {
         for (id, job) in now.iter().filter(|(id, _)| !before.contains_key(id)) {
             self.push(JobRecord::new(*id, JobType::Backup, &job.text(), change));
         }
+        for id in before.keys().filter(|id| !now.contains_key(id)) {
+            self.record_end(*id, change);
+        }
+    }
+
+    /// Records the comparisons of replicas that a change started or ended.
+    pub(crate) fn record_verifications(&mut self, change: &AppliedCommand<'_>) {
+        let AppliedCommand { before, now, .. } = change;
+        for job in now.verification_jobs() {
+            if before.verification_job(job.lease.id).is_none() {
+                let text = format!("compare instance {} with its primary", job.replica.name);
+                self.push(JobRecord::new(job.lease.id, JobType::Verify, &text, change));
+            }
+        }
+        for job in before.verification_jobs() {
+            if now.verification_job(job.lease.id).is_none() {
+                self.record_end(job.lease.id, change);
+            }
+        }
+    }
+
+    /// Records the end of a job that only its owner can complete or fail.
+    fn record_end(&mut self, job: JobId, change: &AppliedCommand<'_>) {
         let outcome = match change.command {
             command if command.finishes_job() => JobOutcome::Completed,
             Command::AsJobOwner { .. } => JobOutcome::Failed,
             _ => JobOutcome::Cancelled,
         };
-        for id in before.keys().filter(|id| !now.contains_key(id)) {
-            if let Some(record) = self.record_mut(*id) {
-                record.ended = Some((change.at_ms, outcome));
-                if outcome == JobOutcome::Completed {
-                    record.error.clear();
-                }
+        if let Some(record) = self.record_mut(job) {
+            record.ended = Some((change.at_ms, outcome));
+            if outcome == JobOutcome::Completed {
+                record.error.clear();
             }
         }
     }

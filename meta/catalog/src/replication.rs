@@ -6,10 +6,14 @@
 mod instance_command;
 mod leader_step;
 mod provisioning;
+mod verification;
 
 pub use instance_command::InstanceCommand;
 pub use leader_step::{LeaderCommand, LeaderStep};
 pub use provisioning::{CopyProgress, ProvisioningJob};
+pub use verification::{
+    ReplicaVerification, VerificationCommand, VerificationJob, VerificationOutcome,
+};
 
 use crate::shard::{Instance, InstanceId, Shard};
 use crate::{Catalog, Rejected, ShardId, TableName};
@@ -151,6 +155,10 @@ impl Shard {
         found.ok_or_else(|| Rejected::Missing(format!("instance {}", id.0)))
     }
 
+    fn count_divergence(&mut self) {
+        self.replication.divergences = self.replication.divergences.wrapping_add(1);
+    }
+
     fn remove_instance(&mut self, id: InstanceId) {
         self.instances.retain(|i| i.id != id);
         self.replication.is_marked &= self.is_managed();
@@ -176,6 +184,9 @@ impl Shard {
         self.instances.sort_by_key(|i| (i.id != id, i.id));
         for instance in &mut self.instances {
             instance.acknowledges = false;
+            if instance.id == id {
+                instance.verification.forget_data();
+            }
             instance.role = if instance.id == id {
                 crate::Role::Primary
             } else {

@@ -60,6 +60,20 @@ pub struct TableMove {
     /// Set if a table with triggers moves from or to an external server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub triggers: Option<Arc<TriggerChange>>,
+    /// True if the shadow table and the old table each have a database to themselves.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_databases: bool,
+}
+
+/// Returns true for a database in which jobs keep shadow tables and old tables, in any letter case.
+pub fn is_shadow_database(name: &str) -> bool {
+    let starts_with = |start: &str| {
+        name.get(..start.len())
+            .is_some_and(|own| own.eq_ignore_ascii_case(start))
+    };
+    name.eq_ignore_ascii_case("shardwright_move")
+        || starts_with("shardwright_move_new_")
+        || starts_with("shardwright_move_old_")
 }
 
 /// One of the two states of a table that a job changes.
@@ -135,6 +149,7 @@ impl TableMove {
             auto_increment: table.auto_increment.clone(),
             auto_increment_before: table.auto_increment.clone(),
             translation: None,
+            has_own_databases: false,
             options: options.clone(),
             options_before: options,
             foreign_keys: ForeignKeyChanges::default(),

@@ -9,6 +9,8 @@ use crate::dml_audit::{is_table_list, is_user_list};
 use crate::{Catalog, Rejected};
 
 pub(crate) const CONSISTENT_READ_USERS: &str = "consistent_read_users";
+/// The setting that schedules `shardctl instance verify`.
+pub const REPLICA_VERIFY_INTERVAL: &str = "replica_verify_interval_s";
 
 /// The type and valid values of a setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,6 +161,14 @@ const SETTINGS: &[Setting] = &[
         &["on", "off"],
         "Whether the cluster rebuilds replicas that a lossless failover has left with errant transactions, \
          or that cannot resume replicating.",
+    ),
+    integer(
+        REPLICA_VERIFY_INTERVAL,
+        0,
+        31_536_000,
+        "0",
+        "Time between two comparisons of each replica's rows with its primary's; 0 for none. A comparison \
+         reads all rows on both servers.",
     ),
     integer(
         "online_ddl_rows_min",

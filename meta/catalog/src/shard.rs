@@ -3,6 +3,7 @@
 use crate::Rejected;
 use crate::job::JobId;
 use crate::model::ShardId;
+use crate::replication::ReplicaVerification;
 use crate::replication::{FailoverMode, PrimaryChange, PrimaryChangeOutcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -38,7 +39,7 @@ pub enum InstanceState {
     /// The primary, or a replica that replicates from it or should.
     #[default]
     Active,
-    /// A job copies the primary's data to the instance.
+    /// A job copies the shard's data to the instance.
     Provisioning {
         /// Job id.
         job: JobId,
@@ -47,6 +48,9 @@ pub enum InstanceState {
         /// True if the job waits for an operator to resume it.
         #[serde(default, skip_serializing_if = "is_default")]
         paused: bool,
+        /// True if the instance's data was found to differ, so that only the primary is to be trusted.
+        #[serde(default, skip_serializing_if = "is_default")]
+        needs_primary: bool,
     },
     /// The instance has transactions that the primary lacks. It is not used until it is rebuilt.
     Quarantined {
@@ -101,6 +105,9 @@ pub struct Instance {
     /// cleared after it no longer can, so every acknowledged commit is on one of these replicas.
     #[serde(default, skip_serializing_if = "is_default")]
     pub acknowledges: bool,
+    /// The comparisons of the replica's rows with the primary's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub verification: ReplicaVerification,
 }
 
 /// What the catalog knows of a PostgreSQL shard besides the address of its primary.
@@ -193,6 +200,10 @@ pub struct ReplicationState {
     /// How often all replicas were given up because they could not follow the primary's binlog.
     #[serde(skip_serializing_if = "is_default")]
     pub binlog_generation: u32,
+    /// How often an instance was found to have other data than its GTIDs say. An earlier backup may have that
+    /// data, or lack commits that no binlog has.
+    #[serde(skip_serializing_if = "is_default")]
+    pub divergences: u32,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -211,6 +222,7 @@ impl Shard {
             zone: String::new(),
             state: InstanceState::Active,
             acknowledges: false,
+            verification: ReplicaVerification::default(),
         };
         Shard {
             id,

@@ -358,6 +358,7 @@ impl State {
         history.record_reshards(&change, &self.reshards);
         history.record_provisioning(&change);
         history.record_backups(&change);
+        history.record_verifications(&change);
         self.provisioning.retain(|job, _| next.has_copy_job(*job));
         if next.stream.is_none() {
             self.stream_error.clear();

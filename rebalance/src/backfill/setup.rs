@@ -17,6 +17,7 @@ use shard::{BinlogPosition, ResumePoint, ServerConn};
 use sql::Flavor;
 use sql::ident::quote_name;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use supervisor::Backoff;
 
@@ -107,9 +108,18 @@ async fn create_shadow_tables(servers: &Servers, plan: &CopyPlan) -> Result<(), 
     for shard in plan.affected_shards() {
         let mut conn = servers.open(shard, Role::Prepare).await?;
         if !conn.is_external {
-            let database = quote_name(MOVE_DATABASE);
-            conn.run(&format!("CREATE DATABASE IF NOT EXISTS {database}"))
-                .await?;
+            let copies = plan
+                .tables
+                .iter()
+                .flat_map(|table| [&table.away, &table.shadow]);
+            let databases = copies
+                .map(|copy| copy.database.as_str())
+                .chain([MOVE_DATABASE]);
+            for database in BTreeSet::from_iter(databases) {
+                let database = quote_name(database);
+                conn.run(&format!("CREATE DATABASE IF NOT EXISTS {database}"))
+                    .await?;
+            }
         } else if plan.targets().contains(&shard) {
             external_claim::acquire(servers, &mut conn).await?;
         }

@@ -2,11 +2,10 @@
 
 use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
-use crate::model::table_names::MOVE_DATABASE;
 use catalog::{Capability, ShardId, TableName};
 use shard::{EngineCommand, ServerConn};
 use sql::literal::quote_string;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The next `AUTO_INCREMENT` value, by table.
 pub(crate) type Counters = BTreeMap<TableName, u64>;
@@ -31,17 +30,19 @@ pub(crate) async fn read(
         conn.run("SET SESSION information_schema_stats_expiry = 0")
             .await?;
     }
-    let copies = tables.iter().flat_map(|t| [&t.away.table, &t.shadow.table]);
-    let names: Vec<_> = copies.map(|name| quote_string(name)).collect();
+    let copies = tables.iter().flat_map(|t| [&t.away, &t.shadow]);
+    let names = Vec::from_iter(copies.clone().map(|copy| quote_string(&copy.table)));
+    let databases = BTreeSet::from_iter(copies.map(|copy| quote_string(&copy.database)));
     let sql = format!(
-        "SELECT TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA = '{MOVE_DATABASE}' AND AUTO_INCREMENT IS NOT NULL AND TABLE_NAME IN ({})",
+        "SELECT TABLE_SCHEMA, TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA IN ({}) AND AUTO_INCREMENT IS NOT NULL AND TABLE_NAME IN ({})",
+        Vec::from_iter(databases).join(", "),
         names.join(", ")
     );
     let rows = conn.run(&sql).await?.text_rows()?;
     let counter = |row: Vec<String>| {
-        let next = row.get(1)?.parse().ok()?;
-        Some((TableName::new(MOVE_DATABASE, row.first()?), next))
+        let next = row.get(2)?.parse().ok()?;
+        Some((TableName::new(row.first()?, row.get(1)?), next))
     };
     Ok(rows.into_iter().filter_map(counter).collect())
 }

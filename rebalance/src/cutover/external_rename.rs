@@ -46,7 +46,7 @@ fn pending_renames<'c>(
         out.extend(
             table
                 .filter(is_there)
-                .map(|t| (t, copy.name(servers.job, t.id))),
+                .map(|t| (t, copy.name(servers.job, t.id, moved))),
         );
     }
     out

@@ -80,10 +80,23 @@ async fn revert_on(servers: &Servers, plan: &CopyPlan, shard: ShardId) -> Result
         }
         let gives = !table.keeps_source && table.holders.contains(&shard);
         let gets = table.targets.contains(&shard);
-        let pairs = revert_renames(there, CutoverRole { gives, gets });
+        let mut pairs = revert_renames(there, CutoverRole { gives, gets });
         if there.own && !pairs.is_empty() {
             triggers::drop_all(&mut conn, table).await?;
             foreign_keys::drop_all(&mut conn, table, &table.name).await?;
+        }
+        if let [(CutoverName::Own, CutoverName::Shadow), rest @ ..] = pairs
+            && table.has_own_databases()
+        {
+            // Its CHECK names must have left the database before the old table gets its transit name there.
+            schema::insert_fence::drop_from(&mut conn, &table.name).await?;
+            let rename = format!(
+                "RENAME TABLE {} TO {}",
+                table.name.quoted(),
+                table.shadow_sql()
+            );
+            conn.run(&rename).await?;
+            pairs = rest;
         }
         let named = |name: &CutoverName| match name {
             CutoverName::Own => table.name.quoted(),

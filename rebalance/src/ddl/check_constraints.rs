@@ -1,14 +1,15 @@
 //! Avoids name conflicts between CHECK constraints. MySQL requires these names to be unique per database
-//! (error 3822), and all shadow tables share one database. Generated names (`table_chk_1`) are renamed with
-//! their table; user-defined names are not.
+//! (error 3822). Generated names (`table_chk_1`) are renamed with their table. User-defined names are not, so
+//! the copies of such a table get a database each, except on an external server.
 
 use crate::ReshardError;
-use crate::ddl::table_definition::shadow_definition;
+use crate::ddl::table_definition::{exact_definition, shadow_definition};
 use crate::model::copy_plan::CopyPlan;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::MOVE_DATABASE;
 use crate::server::connections::Servers;
-use catalog::SameName;
+use crate::server::privileges::may_create_shadow_databases;
+use catalog::{Capability, NewReshard, SameName};
 use errors::number::ER_CHECK_CONSTRAINT_DUP_NAME;
 use shard::ServerConn;
 use sql::Flavor;
@@ -32,6 +33,53 @@ fn name_ranges(create: &str, flavor: Flavor) -> Vec<Range<usize>> {
 fn generated_suffix<'n>(name: &'n str, table: &str) -> Option<&'n str> {
     let rest = name.strip_prefix(quote_name(table).strip_suffix('`')?)?;
     (rest.starts_with("_chk_") && rest != "_chk_`").then_some(rest)
+}
+
+/// Returns the quoted CHECK names in the definition of `table` that a user has chosen.
+fn chosen_names<'c>(create: &'c str, table: &str, flavor: Flavor) -> Vec<&'c str> {
+    let all = name_ranges(create, flavor)
+        .into_iter()
+        .map(|at| &create[at]);
+    all.filter(|name| generated_suffix(name, table).is_none())
+        .collect()
+}
+
+/// Sets `has_own_databases` for the tables of a job that need it, and that can have it.
+pub(crate) async fn assign_databases(
+    servers: &Servers,
+    plan: &CopyPlan,
+    job: &mut NewReshard,
+) -> Result<(), ReshardError> {
+    let shards = plan.affected_shards();
+    let Some(model) = shards.first() else {
+        return Ok(());
+    };
+    if shards.iter().any(|shard| servers.is_external(*shard)) {
+        return Ok(());
+    }
+    let flavor = Flavor::from_version(&servers.connect(*model).await?.version);
+    if flavor.mariadb {
+        return Ok(());
+    }
+    for moved in &mut job.tables {
+        let table = plan.tables.iter().find(|table| table.name == moved.name);
+        let Some((table, holder)) = table.and_then(|table| Some((table, table.holders.first()?)))
+        else {
+            continue;
+        };
+        let mut conn = servers.connect(*holder).await?;
+        let serving = exact_definition(&mut conn, &table.name).await?;
+        let altered = table
+            .conversion
+            .as_ref()
+            .and_then(|conversion| conversion.create.as_ref());
+        let mut definitions = altered.into_iter().chain([&serving]);
+        moved.has_own_databases = conn.has(Capability::Binlog)
+            && definitions
+                .any(|create| !chosen_names(create, &table.name.table, flavor).is_empty())
+            && may_create_shadow_databases(&mut conn).await?;
+    }
+    Ok(())
 }
 
 /// Rewrites the generated CHECK names in `create` as if the table were renamed to its shadow table.
@@ -73,16 +121,21 @@ pub(crate) async fn find_name_conflicts(
 ) -> Result<Vec<String>, ReshardError> {
     let mut found = Vec::new();
     let mut seen = Vec::<(_, String, String)>::new();
-    for table in &plan.tables {
+    for table in plan
+        .tables
+        .iter()
+        .filter(|table| !table.has_own_databases())
+    {
         let Some(model) = table.sources.first().or(table.holders.first()) else {
             continue;
         };
         let mut conn = servers.connect(*model).await?;
         let create = shadow_definition(&mut conn, table).await?;
-        let all = name_ranges(&create, Flavor::from_version(&conn.version)).into_iter();
-        let all = all.map(|at| &create[at]);
-        let chosen =
-            Vec::from_iter(all.filter(|n| generated_suffix(n, &table.name.table).is_none()));
+        let chosen = chosen_names(
+            &create,
+            &table.name.table,
+            Flavor::from_version(&conn.version),
+        );
         if chosen.is_empty() {
             continue;
         }

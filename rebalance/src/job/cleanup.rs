@@ -54,13 +54,20 @@ async fn clean_up_on(
     }
     // Rename pending tables first, so that a serving table is not dropped.
     external_rename::rename_on(servers, catalog, reshard, shard, &mut conn).await?;
-    let moved = reshard.spec.tables.iter();
-    let ids = moved.filter_map(|t| Some(catalog.tables.get(&t.name)?.id));
-    for id in ids {
+    for moved in &reshard.spec.tables {
+        let Some(id) = catalog.tables.get(&moved.name).map(|table| table.id) else {
+            continue;
+        };
         change_log::stop(&mut conn, job, id).await?;
         for copy in [Layout::Old, Layout::New] {
-            let name = copy.name(job, id).quoted();
-            conn.run(&format!("DROP TABLE IF EXISTS {name}")).await?;
+            let name = copy.name(job, id, moved);
+            conn.run(&format!("DROP TABLE IF EXISTS {}", name.quoted()))
+                .await?;
+            if moved.has_own_databases {
+                let database = sql::ident::quote_name(&name.database);
+                conn.run(&format!("DROP DATABASE IF EXISTS {database}"))
+                    .await?;
+            }
         }
     }
     if conn.is_external {

@@ -258,14 +258,19 @@ pub(crate) fn moving_table(
         sources,
         from,
         to,
-        away: serving.name(job, table.id),
-        shadow: serving.other().name(job, table.id),
+        away: serving.name(job, table.id, moved),
+        shadow: serving.other().name(job, table.id, moved),
         filter: None,
     };
     Ok(conversion.into_iter().fold(table, MovingTable::rebuilt))
 }
 
 impl MovingTable {
+    /// See [`TableMove::has_own_databases`].
+    pub(crate) fn has_own_databases(&self) -> bool {
+        self.away.database != self.shadow.database
+    }
+
     /// Adapts the description to a rebuild.
     fn rebuilt(mut self, conversion: RowConversion) -> MovingTable {
         if conversion.is_key_recollated {

@@ -1,6 +1,7 @@
 //! Preflight checks: estimates the size of a resharding job and reports all obstacles at once, before
 //! anything changes.
 
+use super::definition_obstacles;
 use crate::ReshardError;
 use crate::ddl::foreign_keys::{inbound_foreign_keys, violated_colocated_keys};
 use crate::ddl::restored_keys;
@@ -17,7 +18,6 @@ use crate::server::connections::Servers;
 use crate::server::fencing::find_unfenceable;
 use crate::server::{privileges, settings};
 use crate::stored_objects::inventory;
-use bulk::primary_key::PrimaryKey;
 use catalog::reshard::{Goal, NewReshard, Reshard, ReshardPhase, TableMove};
 use catalog::{Capability, Catalog, CutoverSide, JobId, Placement, ShardId, Table};
 use meta_client::MetaService;
@@ -25,7 +25,6 @@ use schema::dependents::{SearchScope, TableDistribution, blocking_dependents};
 use schema::foreign_key::{KeyLocality, locality, refusal};
 use schema::side_effects;
 use schema::size::table_size;
-use schema::temp_table::LOSSY_CHARSETS;
 use shard::ShardDirectory;
 use sql::Flavor;
 use std::collections::BTreeMap;
@@ -66,14 +65,22 @@ pub struct PreflightReport {
     pub log_retention_s: BTreeMap<String, u64>,
 }
 
-/// Checks a requested job against the catalog and the servers. Obstacles are part of the report; an error
-/// means that the checks could not run.
+/// Completes a requested job with what only the servers know, and checks it against them and the catalog.
+/// Obstacles are part of the report; an error means that the checks could not run.
 pub async fn run_preflight(
     meta: Arc<dyn MetaService>,
     shards: Arc<ShardDirectory>,
-    asked: &NewReshard,
+    asked: &mut NewReshard,
 ) -> Result<PreflightReport, ReshardError> {
     let catalog = meta.watch().borrow().clone();
+    let servers = Servers::without_job(meta, shards);
+    if let Ok(plan) = CopyPlan::of(&catalog, servers.job, &unstarted(asked.clone())) {
+        match check_constraints::assign_databases(&servers, &plan, asked).await {
+            // The checks below name a missing privilege.
+            Err(error) if error.is_refusal() => {}
+            assigned => assigned?,
+        }
+    }
     let mut out = PreflightReport::default();
     let later = catalog.after_moves(&asked.tables);
     let later = later.as_ref().unwrap_or(&catalog);
@@ -84,7 +91,6 @@ pub async fn run_preflight(
         }
     }
     let reshard = unstarted(asked.clone());
-    let servers = Servers::without_job(meta, shards);
     let plan = match CopyPlan::of(&catalog, servers.job, &reshard) {
         Ok(plan) => plan,
         Err(why) => {
@@ -146,7 +152,8 @@ async fn check_without_plan(
 ) -> Result<(), ReshardError> {
     for moved in moves.iter().filter(|moved| moved.is_copied()) {
         if let Some(table) = catalog.tables.get(&moved.name).filter(|t| !t.is_view()) {
-            out.obstacles.extend(definition_obstacles(table));
+            let found = definition_obstacles::of_table(table);
+            out.obstacles.extend(found.iter().map(ToString::to_string));
             // The user may already have removed the obstacle there, which the catalog does not know.
             if let Placement::Single(server) = table.placement
                 && servers.is_external(server)
@@ -384,30 +391,6 @@ async fn check_tables(
     Ok(())
 }
 
-/// True for `enum('a','')` and `set('a','')`.
-fn has_empty_member(data_type: &str) -> bool {
-    let list = data_type.strip_prefix("enum(");
-    let mut rest = list.or(data_type.strip_prefix("set(")).unwrap_or_default();
-    while let Some(text) = rest.strip_prefix('\'') {
-        // A doubled quote inside a string is an escaped quote.
-        let mut end = 0;
-        let bytes = text.as_bytes();
-        while let Some(b) = bytes.get(end) {
-            match (b, bytes.get(end + 1)) {
-                (b'\'', Some(b'\'')) => end += 2,
-                (b'\'', _) => break,
-                _ => end += 1,
-            }
-        }
-        if end == 0 {
-            return true;
-        }
-        rest = text.get(end + 1..).unwrap_or_default();
-        rest = rest.strip_prefix(',').unwrap_or_default();
-    }
-    false
-}
-
 /// Checks a table's definition. `later` is the catalog after the cutover.
 fn check_definition(
     catalog: &Catalog,
@@ -446,57 +429,7 @@ fn check_definition(
             );
         }
     }
-    out.extend(column_obstacles(table));
+    let in_columns = definition_obstacles::of_columns(table);
+    out.extend(in_columns.iter().map(ToString::to_string));
     out
-}
-
-/// Returns the reasons why no job can move a table, as far as its definition shows them.
-pub fn definition_obstacles(table: &Table) -> Vec<String> {
-    let name = &table.name;
-    let d = &table.definition;
-    let key = PrimaryKey::of(d).err().map(|why| format!("{name}: {why}"));
-    key.into_iter().chain(column_obstacles(table)).collect()
-}
-
-fn column_obstacles(table: &Table) -> Vec<String> {
-    let name = &table.name;
-    let d = &table.definition;
-    let mut out = Vec::new();
-    let lossy = |c: &&catalog::definition::Column| {
-        let charset = c.collation.split('_').next().unwrap_or_default();
-        LOSSY_CHARSETS.contains(&charset)
-    };
-    if let Some(c) = d.columns.iter().find(|c| has_empty_member(&c.data_type)) {
-        out.push(format!(
-            "{name}.{} has '' among the values of its ENUM or SET, which copying cannot tell from an empty \
-             or invalid value: remove it from the list",
-            c.name
-        ));
-    }
-    if let Some(c) = d.columns.iter().find(lossy) {
-        out.push(format!(
-            "{name}.{} has the collation {}, whose strings do not always survive conversion: use utf8mb4",
-            c.name, c.collation
-        ));
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::has_empty_member;
-
-    #[test]
-    fn an_empty_member_is_detected() {
-        for (data_type, has) in [
-            ("enum('a','')", true),
-            ("enum('')", true),
-            ("set('a','')", true),
-            ("enum('','b')", true),
-            ("enum('a','''','b,''')", false),
-            ("varchar(3)", false),
-        ] {
-            assert_eq!(has_empty_member(data_type), has, "{data_type}");
-        }
-    }
 }

@@ -35,6 +35,16 @@ fn to_grant(held: &HeldPrivileges, tables: &[&TableName]) -> BTreeSet<String> {
     out
 }
 
+/// Returns true if the connection's account can keep shadow tables in databases of any name.
+pub(crate) async fn may_create_shadow_databases(
+    conn: &mut ServerConn,
+) -> Result<bool, ReshardError> {
+    let held = HeldPrivileges::read(conn).await?;
+    Ok(ON_SHADOW_DATABASE
+        .into_iter()
+        .all(|privilege| held.has(privilege)))
+}
+
 /// Describes the privileges that the connection's account lacks for moving these tables.
 pub(crate) async fn missing_privileges(
     conn: &mut ServerConn,

@@ -14,25 +14,24 @@ pub fn is_system_schema(name: &str) -> bool {
     )
 }
 
-/// The proxy's internal databases on each shard, which are hidden from clients.
-const INTERNAL_DATABASES: [&str; 2] = ["shardwright_sys", "shardwright_move"];
+/// True for the proxy's internal databases on each shard, which are hidden from clients.
+fn is_internal_database(name: &str) -> bool {
+    name.eq_ignore_ascii_case("shardwright_sys") || catalog::reshard::is_shadow_database(name)
+}
 
 /// True for a system or internal database on the shards. If it were in the catalog, client accounts could
 /// access and drop it.
 pub fn is_reserved_database(database: &str) -> bool {
-    let matches_database = |internal: &&str| database.eq_ignore_ascii_case(internal);
     // With case-sensitive names, `MySQL` is a different database.
-    ["mysql", "performance_schema", "sys"].contains(&database)
-        || INTERNAL_DATABASES.iter().any(matches_database)
+    ["mysql", "performance_schema", "sys"].contains(&database) || is_internal_database(database)
 }
 
 /// The first internal database that a statement uses as a qualifier, in any position.
-pub(crate) fn internal_database_in(text: &[u8], tokens: &[Token]) -> Option<&'static str> {
+pub(crate) fn internal_database_in(text: &[u8], tokens: &[Token]) -> Option<String> {
     let mut pairs = tokens.iter().zip(tokens.iter().skip(1));
     pairs.find_map(|(t, next)| {
         let name = name_of(text, *t).filter(|_| next.kind == TokenKind::Op(Op::Dot))?;
-        let mut all = INTERNAL_DATABASES.into_iter();
-        all.find(|internal| name.eq_ignore_ascii_case(internal))
+        is_internal_database(&name).then(|| name.to_ascii_lowercase())
     })
 }
 

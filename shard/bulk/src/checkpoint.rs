@@ -132,7 +132,8 @@ pub(crate) async fn sweep(conn: &mut ServerConn, catalog: &Catalog) -> Result<()
     );
     let rows = conn.rows_of(&sql).await?;
     let jobs = rows.iter().filter_map(|row| row.first()?.parse().ok());
-    let has_ended = |job: &u64| *job <= catalog.last_id && !catalog.jobs.contains_key(&JobId(*job));
+    let is_running = |job: u64| catalog.job_leases().any(|lease| lease.id == JobId(job));
+    let has_ended = |job: &u64| *job <= catalog.last_id && !is_running(*job);
     for job in BTreeSet::from_iter(jobs.filter(has_ended)) {
         let sql = format!("DELETE FROM shardwright_sys.reshard WHERE job = {job}");
         conn.run_write(&sql).await?;

@@ -89,6 +89,13 @@ impl BulkEngine {
         self.throttle.overload()
     }
 
+    /// For work that cannot be put off for long: waits while the servers are overloaded, but at most `limit`.
+    pub async fn yield_to_load(&self, limit: Duration) {
+        self.throttle.keep_probing();
+        let mut pauses = Backoff::fixed(BLOCKED_PAUSE).within(limit);
+        while self.throttle.overload().is_some() && pauses.wait().await {}
+    }
+
     /// Returns the rows of a table that a pass has processed, including those before its checkpoints.
     pub fn rows(&self, pass: BulkPass, table: TableId) -> u64 {
         self.progress.rows(pass, table)
@@ -108,6 +115,11 @@ impl BulkEngine {
         let each = stream::iter(parts).map(|(part, worker)| self.run_part(part, worker));
         let rows: Vec<u64> = each.buffer_unordered(PARTS_MAX).try_collect().await?;
         Ok(rows.iter().sum())
+    }
+
+    /// Includes a part that will run later in the progress and the time left.
+    pub fn expect(&self, part: &BulkPart) {
+        self.progress.add_part(part);
     }
 
     /// Runs one part from its checkpoint to its end, and returns the number of its rows.

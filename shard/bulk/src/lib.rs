@@ -8,6 +8,7 @@ mod checkpoint;
 mod chunk_size;
 mod delete;
 mod engine;
+pub mod fingerprint;
 mod part;
 pub mod primary_key;
 mod progress;

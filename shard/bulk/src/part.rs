@@ -19,6 +19,8 @@ pub enum BulkPass {
     PartitionExpiry = 5,
     /// Checks that they are on the right shard.
     PlacementCheck = 6,
+    /// Compares them with a replica's.
+    ReplicaComparison = 7,
 }
 
 impl BulkPass {
@@ -31,6 +33,7 @@ impl BulkPass {
             Self::StaleEntries => "looking for stale index entries",
             Self::PartitionExpiry => "deleting rows",
             Self::PlacementCheck => "checking the placement of rows",
+            Self::ReplicaComparison => "comparing",
         }
     }
 }

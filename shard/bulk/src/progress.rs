@@ -6,6 +6,21 @@ use stats::formatting::{count, span};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct PartKey {
+    id: PartId,
+    shard: ShardId,
+}
+
+impl PartKey {
+    fn of(part: &BulkPart) -> Self {
+        Self {
+            id: part.id,
+            shard: part.shard,
+        }
+    }
+}
+
 struct PartProgress {
     rows: u64,
     /// The estimated or, once the part is complete, actual number of all its rows.
@@ -15,7 +30,7 @@ struct PartProgress {
 
 #[derive(Default)]
 pub(crate) struct Progress {
-    parts: RefCell<BTreeMap<(PartId, ShardId), PartProgress>>,
+    parts: RefCell<BTreeMap<PartKey, PartProgress>>,
     /// The pass of the latest chunk.
     pass: Cell<Option<BulkPass>>,
     /// The rows of all passes that this engine has processed itself.
@@ -29,48 +44,56 @@ impl Progress {
             total: None,
             sized_like: part.sized_like.clone(),
         };
-        self.parts
-            .borrow_mut()
-            .insert((part.id, part.shard), progress);
+        self.parts.borrow_mut().insert(PartKey::of(part), progress);
         self.pass.set(Some(part.id.pass));
     }
 
-    fn update(&self, id: PartId, shard: ShardId, change: impl FnOnce(&mut PartProgress)) {
-        if let Some(progress) = self.parts.borrow_mut().get_mut(&(id, shard)) {
+    fn update(&self, key: PartKey, change: impl FnOnce(&mut PartProgress)) {
+        if let Some(progress) = self.parts.borrow_mut().get_mut(&key) {
             change(progress);
         }
     }
 
     pub(crate) fn set_rows(&self, part: &BulkPart, rows: u64) {
-        self.update(part.id, part.shard, |progress| progress.rows = rows);
+        self.update(PartKey::of(part), |progress| progress.rows = rows);
     }
 
     pub(crate) fn complete(&self, part: &BulkPart) {
-        self.update(part.id, part.shard, |progress| {
+        self.update(PartKey::of(part), |progress| {
             progress.total = Some(progress.rows)
         });
     }
 
     pub(crate) fn rows(&self, pass: BulkPass, table: TableId) -> u64 {
         let parts = self.parts.borrow();
-        let from_first = parts.range((PartId::of(pass, table), ShardId(0))..);
-        let own = from_first.take_while(|((id, _), _)| id.pass == pass && id.table == table);
+        let first = PartKey {
+            id: PartId::of(pass, table),
+            shard: ShardId(0),
+        };
+        let from_first = parts.range(first..);
+        let own = from_first.take_while(|(key, _)| key.id.pass == pass && key.id.table == table);
         own.map(|(_, progress)| progress.rows).sum()
     }
 
     /// Asks the servers for the sizes of the parts that have none yet.
     pub(crate) async fn estimate(&self, shards: &ClusterShards) {
-        let unsized_table = |(key, part): (&(PartId, ShardId), &PartProgress)| {
+        let unsized_table = |(key, part): (&PartKey, &PartProgress)| {
             Some((
                 *key,
                 part.sized_like.clone().filter(|_| part.total.is_none())?,
             ))
         };
         let wanted = Vec::from_iter(self.parts.borrow().iter().filter_map(unsized_table));
-        for ((id, shard), table) in wanted {
-            let estimate = async { shards.connect(shard).await?.estimated_rows(&table).await };
+        for (key, table) in wanted {
+            let estimate = async {
+                shards
+                    .connect(key.shard)
+                    .await?
+                    .estimated_rows(&table)
+                    .await
+            };
             if let Ok(rows) = estimate.await {
-                self.update(id, shard, |progress| {
+                self.update(key, |progress| {
                     progress.total = progress.total.or(Some(rows))
                 });
             }
@@ -83,7 +106,7 @@ impl Progress {
         let parts = self.parts.borrow();
         let own = parts
             .iter()
-            .filter(|((id, _), _)| id.pass == pass)
+            .filter(|(key, _)| key.id.pass == pass)
             .map(|(_, part)| part);
         let rows: u64 = own.clone().map(|part| part.rows).sum();
         let total: Option<u64> = own.map(|part| Some(part.total?.max(part.rows))).sum();

@@ -43,6 +43,23 @@ impl TableScan {
         }
     }
 
+    /// Builds the query of [`Self::key_at`].
+    pub fn key_query(
+        &self,
+        low: Option<&KeyBound>,
+        high: Option<&KeyBound>,
+        position: u64,
+    ) -> String {
+        format!(
+            "SELECT {} FROM {} WHERE {} ORDER BY {} LIMIT {}, 1",
+            self.key.select_list(),
+            self.from,
+            self.condition(low, high),
+            self.key.order(),
+            position.saturating_sub(1)
+        )
+    }
+
     /// Returns the key of a range's row at `position`, counted from 1; `None` if it has fewer rows.
     pub async fn key_at(
         &self,
@@ -51,15 +68,7 @@ impl TableScan {
         high: Option<&KeyBound>,
         position: u64,
     ) -> Result<Option<KeyBound>, ShardError> {
-        let sql = format!(
-            "SELECT {} FROM {} WHERE {} ORDER BY {} LIMIT {}, 1",
-            self.key.select_list(),
-            self.from,
-            self.condition(low, high),
-            self.key.order(),
-            position.saturating_sub(1)
-        );
-        let rows = conn.rows_of(&sql).await?;
+        let rows = conn.rows_of(&self.key_query(low, high, position)).await?;
         Ok(rows.first().map(|row| self.key.literals(row)))
     }
 

@@ -20,7 +20,8 @@ pub struct ClusterShards {
 }
 
 impl ClusterShards {
-    pub(crate) fn catalog(&self) -> Arc<Catalog> {
+    /// Returns the current catalog.
+    pub fn catalog(&self) -> Arc<Catalog> {
         self.meta.watch().borrow().clone()
     }
 

@@ -89,6 +89,11 @@ impl Throttle {
         }
     }
 
+    pub(crate) fn keep_probing(&self) {
+        self.asked_at.set(Some(Instant::now()));
+        self.is_asked.notify_one();
+    }
+
     /// Returns why the servers cannot take more work, if they cannot.
     pub(crate) fn overload(&self) -> Option<String> {
         match &*self.load.borrow() {
@@ -104,8 +109,7 @@ impl Throttle {
             return Turn::AskAgainAfter(POLL_INTERVAL);
         }
         if processed_rows >= UNPROBED_ROWS_MAX {
-            self.asked_at.set(Some(Instant::now()));
-            self.is_asked.notify_one();
+            self.keep_probing();
             if !matches!(*self.load.borrow(), Load::Bearable) {
                 return Turn::AskAgainAfter(POLL_INTERVAL);
             }

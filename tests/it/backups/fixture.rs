@@ -263,7 +263,7 @@ pub async fn assert_restores(location: &str, targets: &[Server], rows: &[String]
     assert_eq!(contents(&mut c).await, rows);
     assert_works(&mut c, restored.proxy.port).await;
     let leftovers = "SELECT TABLE_NAME FROM information_schema.TABLES \
-                     WHERE TABLE_NAME IN ('restored_state', 'own_account')";
+                     WHERE TABLE_NAME IN ('restored_state', 'journal')";
     assert_eq!(
         connect(ports[0])
             .await

@@ -1,6 +1,7 @@
-//! Provisioning: a rebuilt MariaDB replica is an exact copy of its primary, and replicates from it.
+//! Provisioning: a rebuilt MariaDB replica is an exact copy of its primary, whichever donor it had.
 
 use crate::harness::cluster::{Cluster, connect};
+use crate::harness::server_status::global_status;
 use crate::harness::wait::eventually;
 use crate::operation::shardctl::{ctl_ok, json, refused};
 use mysql_async::prelude::Queryable;
@@ -65,7 +66,7 @@ async fn rows(c: &mut Conn, sql: &str) -> Vec<Vec<Value>> {
         .unwrap_or_else(|e| panic!("{sql}: {e}"))
 }
 
-fn instance(cluster: &Cluster, name: &str) -> serde_json::Value {
+pub fn instance(cluster: &Cluster, name: &str) -> serde_json::Value {
     let all = json(cluster, &["instance", "list"]);
     all.as_array()
         .unwrap()
@@ -75,7 +76,7 @@ fn instance(cluster: &Cluster, name: &str) -> serde_json::Value {
         .clone()
 }
 
-async fn connect_to(cluster: &Cluster, name: &str) -> Conn {
+pub async fn connect_to(cluster: &Cluster, name: &str) -> Conn {
     let instance = instance(cluster, name);
     let (_, port) = instance["address"]
         .as_str()
@@ -83,6 +84,29 @@ async fn connect_to(cluster: &Cluster, name: &str) -> Conn {
         .rsplit_once(':')
         .unwrap();
     connect(port.parse().unwrap()).await
+}
+
+async fn assert_exact_replica(cluster: &Cluster, name: &str) {
+    let mut primary = connect_to(cluster, "s1-1").await;
+    let mut replica = connect_to(cluster, name).await;
+    run(&mut primary, &["INSERT INTO p.kinds (f, q) VALUES (1, 0)"]).await;
+    eventually("the replica has caught up", async || {
+        let sql = "SELECT @@gtid_binlog_pos";
+        rows(&mut primary, sql).await == rows(&mut replica, sql).await
+    })
+    .await;
+    for sql in COMPARED {
+        assert_eq!(
+            rows(&mut replica, sql).await,
+            rows(&mut primary, sql).await,
+            "{sql}"
+        );
+    }
+    eventually("the replica is in service", async || {
+        let replica = instance(cluster, name);
+        replica["state"] == "active" && replica["replicating"] == true
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -129,26 +153,8 @@ async fn rebuild_under_cross_shard_writes_makes_an_exact_replica() {
     is_done.store(true, Ordering::Relaxed);
     writer.await.unwrap();
 
+    assert_exact_replica(&cluster, "s1-2").await;
     let mut primary = connect_to(&cluster, "s1-1").await;
-    let mut replica = connect_to(&cluster, "s1-2").await;
-    run(&mut primary, &["INSERT INTO p.kinds (f, q) VALUES (1, 0)"]).await;
-    eventually("the replica has caught up", async || {
-        let sql = "SELECT @@gtid_binlog_pos";
-        rows(&mut primary, sql).await == rows(&mut replica, sql).await
-    })
-    .await;
-    for sql in COMPARED {
-        assert_eq!(
-            rows(&mut replica, sql).await,
-            rows(&mut primary, sql).await,
-            "{sql}"
-        );
-    }
-    eventually("the replica is in service", async || {
-        let replica = instance(&cluster, "s1-2");
-        replica["state"] == "active" && replica["replicating"] == true
-    })
-    .await;
     let jobs = json(&cluster, &["job", "list"]);
     assert!(
         jobs[0]["job_type"] == "provision" && jobs[0]["state"] == "completed",
@@ -171,5 +177,101 @@ async fn rebuild_under_cross_shard_writes_makes_an_exact_replica() {
         all.as_array().unwrap().iter().all(|i| i["name"] != "s1-2")
     })
     .await;
+    cluster.stop();
+}
+
+/// Rebuilds a replica, and returns the instances of which that has taken a snapshot.
+async fn donors_of_rebuild(
+    cluster: &Cluster,
+    name: &str,
+    others: &[&'static str],
+) -> Vec<&'static str> {
+    let mut watched = Vec::new();
+    for other in others {
+        let mut server = connect_to(cluster, other).await;
+        let locks = global_status(&mut server, "Com_backup").await;
+        watched.push((*other, server, locks));
+    }
+    ctl_ok(cluster, &["instance", "rebuild", name, "--force", "--yes"]);
+    assert_exact_replica(cluster, name).await;
+    let mut donors = Vec::new();
+    for (other, mut server, locks) in watched {
+        let has_donated = global_status(&mut server, "Com_backup").await > locks;
+        donors.extend(has_donated.then_some(other));
+    }
+    donors
+}
+
+#[tokio::test]
+async fn a_rebuild_copies_a_replica_or_a_backup_and_the_primary_last() {
+    let cluster = Cluster::start("donors", 1, &["--replicas", "2"]);
+    let bank = [
+        "CREATE DATABASE bank",
+        "CREATE TABLE bank.accounts (id INT PRIMARY KEY, n INT)",
+        "INSERT INTO bank.accounts VALUES (1, 0), (2, 0)",
+    ];
+    let mut client = connect(cluster.port).await;
+    run(&mut client, &bank).await;
+    let mut primary = connect_to(&cluster, "s1-1").await;
+    run(&mut primary, OBJECTS).await;
+    assert_exact_replica(&cluster, "s1-3").await;
+    assert_eq!(
+        donors_of_rebuild(&cluster, "s1-2", &["s1-1", "s1-3"]).await,
+        ["s1-3"]
+    );
+
+    let location = cluster.dir.join("backups").display().to_string();
+    let back_up = ["backup", "create", "--to", &location];
+    ctl_ok(&cluster, &back_up);
+    ctl_ok(
+        &cluster,
+        &["instance", "remove", "s1-3", "--force", "--yes"],
+    );
+    run(
+        &mut client,
+        &["UPDATE bank.accounts SET n = 1", "CREATE USER late"],
+    )
+    .await;
+    run(&mut primary, &["REVOKE reader FROM visitor"]).await;
+    assert!(
+        donors_of_rebuild(&cluster, "s1-2", &["s1-1"])
+            .await
+            .is_empty()
+    );
+
+    // The backup may be of the replica that differs.
+    let damage = [
+        "SET sql_log_bin = 0",
+        "UPDATE bank.accounts SET n = 9 WHERE id = 2",
+    ];
+    run(&mut connect_to(&cluster, "s1-2").await, &damage).await;
+    refused(
+        &cluster,
+        &["instance", "verify", "s1-2"],
+        "bank.accounts differ",
+    );
+    for _ in 0..2 {
+        assert_eq!(
+            donors_of_rebuild(&cluster, "s1-2", &["s1-1"]).await,
+            ["s1-1"]
+        );
+    }
+
+    ctl_ok(&cluster, &back_up);
+    run(&mut client, &["UPDATE bank.accounts SET n = 2"]).await;
+    run(&mut primary, &["FLUSH BINARY LOGS"]).await;
+    eventually("the binlog is purged", async || {
+        run(
+            &mut primary,
+            &["PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY"],
+        )
+        .await;
+        rows(&mut primary, "SHOW BINARY LOGS").await.len() == 1
+    })
+    .await;
+    assert_eq!(
+        donors_of_rebuild(&cluster, "s1-2", &["s1-1"]).await,
+        ["s1-1"]
+    );
     cluster.stop();
 }

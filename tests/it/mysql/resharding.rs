@@ -17,7 +17,7 @@ fn refused(ctl: Ctl<'_>, args: &[&str], why: &str) {
     assert!(code != 0 && output.contains(why), "{output}");
 }
 
-async fn duplicate_check_names_are_refused(c: &mut Conn, ctl: Ctl<'_>) {
+async fn named_checks_move_with_their_tables(c: &mut Conn, ctl: Ctl<'_>) {
     for database in ["n1", "n2"] {
         let sql = format!(
             "CREATE DATABASE {database}; CREATE TABLE {database}.t (k INT PRIMARY KEY, \
@@ -25,29 +25,32 @@ async fn duplicate_check_names_are_refused(c: &mut Conn, ctl: Ctl<'_>) {
         );
         c.query_drop(sql).await.unwrap();
     }
-    let [one, two] = ["n1.t", "n2.t"].map(|table| ["--rule", table, "SINGLE ON s2"]);
-    refused(
-        ctl,
-        &[&["start"], &one[..], &two].concat(),
-        "which moves in the same job",
-    );
-    assert_eq!(ctl(&[&["start", "--auto"], &one[..]].concat()).0, 0);
-    refused(
-        ctl,
-        &[&["start"], &two[..]].concat(),
-        "another resharding job",
-    );
+    let show = "SHOW CREATE TABLE n1.t";
+    let before: Option<(String, String)> = c.query_first(show).await.unwrap();
+    c.query_drop("INSERT INTO n1.t VALUES (1), (2), (3), (4)")
+        .await
+        .unwrap();
+    // The second rule leaves s1 without rows, so that its tables pass through transit names.
+    for rule in ["HASH (k) ON (s1, s2)", "HASH (k) ON (s2)"] {
+        let [one, two] = ["n1.t", "n2.t"].map(|table| ["--rule", table, rule]);
+        for end in ["rollback", "finish"] {
+            let (code, output) = ctl(&[&["start", "--auto"], &one[..], &two].concat());
+            assert_eq!(code, 0, "{output}");
+            let job = job_when(ctl, |j| !j.is_null());
+            let (code, output) = ctl(&[end, &job, "--yes"]);
+            assert_eq!(code, 0, "{output}");
+            job_when(ctl, Value::is_null);
+        }
+    }
+    let after: Option<(String, String)> = c.query_first(show).await.unwrap();
+    let check = "CONSTRAINT `small` CHECK ((`k` < 9))";
+    assert!(before.unwrap().1.contains(check) && after.unwrap().1.contains(check));
     assert_eq!(
-        ctl(&[
-            "finish",
-            "--no-wait",
-            &job_when(ctl, |j| !j.is_null()),
-            "--yes"
-        ])
-        .0,
-        0
+        c.query_first("SELECT SUM(k) FROM n1.t").await.unwrap(),
+        Some(10)
     );
-    job_when(ctl, Value::is_null);
+    let refused = c.query_drop("INSERT INTO n2.t VALUES (9)").await;
+    assert!(refused.unwrap_err().to_string().contains("'small'"));
 }
 
 async fn binlog_must_be_readable(c: &mut Conn, [s1, s2]: [&mut Conn; 2], ctl: Ctl<'_>) {
@@ -129,7 +132,7 @@ async fn resharding_on_mysql_disturbs_no_client_or_is_refused() {
     let mut s2 = connect(servers[1].port).await;
     backfill_locks::check_writers_are_not_blocked([&mut a, &mut b], &ctl).await;
     constraint_names::check_constraint_names_survive(&mut a, &ctl).await;
-    duplicate_check_names_are_refused(&mut b, &ctl).await;
+    named_checks_move_with_their_tables(&mut b, &ctl).await;
     key_types::check_placement(&mut a, &mut s2, &ctl).await;
     binlog_must_be_readable(&mut b, [&mut s1, &mut s2], &ctl).await;
 }

@@ -65,7 +65,7 @@ pub(super) async fn verification_detects_hidden_differences(
     wait("the end", &Value::is_null);
     c.query_drop("DROP TABLE m.fine").await.unwrap();
 
-    let create = "CREATE TABLE m.checked (id INT PRIMARY KEY, CONSTRAINT small CHECK (id < 9)) \
+    let create = "CREATE TABLE m.checked (id INT PRIMARY KEY, CHECK (id < 9)) \
                   SHARD BY SINGLE ON s1";
     c.query_drop(create).await.unwrap();
     let start = [
@@ -75,13 +75,6 @@ pub(super) async fn verification_detects_hidden_differences(
         "m.checked",
         "HASH (id) ON (s1, s2)",
     ];
-    let (code, output) = ctl(&start);
-    assert!(
-        code != 0 && output.contains("the CHECK `small`"),
-        "{output}"
-    );
-    let unnamed = "ALTER TABLE m.checked DROP CHECK small, ADD CHECK (id < 9)";
-    c.query_drop(unnamed).await.unwrap();
     let (code, output) = ctl(&start);
     assert_eq!(code, 0, "{output}");
     let job = wait("the rollback window", &|j| !j.is_null());

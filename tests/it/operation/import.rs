@@ -69,7 +69,8 @@ async fn import_verifies_row_placement() {
              PARTITION high VALUES LESS THAN (2000) ON {second})"
         )
     };
-    assert_refused("im_one.t", &range("s2", "s1"), "the rule places it on s2");
+    // Both shards have a misplaced row, and they are checked in parallel.
+    assert_refused("im_one.t", &range("s2", "s1"), "but the rule places it on");
     assert_refused(
         "im_one.t",
         "RANGE (id) (PARTITION p VALUES LESS THAN (9) ON s1)",

@@ -4,7 +4,7 @@ use super::{counts, finish, jobs, run, start, wait};
 use crate::harness::cluster::{Cluster, connect};
 use crate::harness::configured::servers_of;
 use crate::harness::wait::eventually;
-use crate::operation::shardctl::{ctl_ok, refused};
+use crate::operation::shardctl::{ctl_at, ctl_ok, refused};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
@@ -148,6 +148,32 @@ async fn a_split_touches_two_shards_and_keeps_tables_colocated() {
     run(&mut c, &later).await;
     assert_eq!(number(&mut c, "SELECT SUM(v) FROM total").await, 3 * 900);
     assert_eq!(counts(&cluster, 3, "m.child").await, after);
+    cluster.stop();
+}
+
+#[tokio::test]
+async fn the_steps_that_inspect_and_plan_give_make_a_table_movable() {
+    let cluster = Cluster::start("bulk-steps", 2, &[]);
+    let mut c = connect(cluster.port).await;
+    let setup = [
+        "CREATE DATABASE m",
+        "CREATE TABLE m.t (a INT NOT NULL, s VARCHAR(9) CHARSET big5, e ENUM('', 'x')) SHARD BY HASH (a) ON (s1)",
+        "INSERT INTO m.t VALUES (1, 'a', ''), (2, 'b', 'x')",
+    ];
+    run(&mut c, &setup).await;
+    let steps = [
+        "ALTER TABLE `m`.`t` ADD PRIMARY KEY (...)",
+        "ALTER TABLE `m`.`t` MODIFY `e` VARCHAR(255)",
+        "ALTER TABLE `m`.`t` CONVERT TO CHARACTER SET utf8mb4",
+    ];
+    let split = ["reshard", "plan", "--split", "s1", "s2"];
+    for step in steps {
+        refused(&cluster, &split, step);
+        let (_, report) = ctl_at(cluster.admin, &["inspect", "--output", "json"]);
+        assert!(report.contains(step), "{report}");
+        run(&mut c, &[&step.replace("...", "a")]).await;
+    }
+    ctl_ok(&cluster, &split);
     cluster.stop();
 }
 

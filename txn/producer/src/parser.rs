@@ -13,8 +13,6 @@ use wire::binlog::transactions::{EventReader, Meaning, Unreplayable};
 use wire::binlog::{self, BinlogGtid, CHECKSUM_LEN, EventContent, TableMap};
 
 const SYSTEM_DATABASE: &str = "shardwright_sys";
-/// Databases with many changes, none of which is in any layout.
-const HIDDEN_DATABASES: [&str; 2] = [SYSTEM_DATABASE, "shardwright_move"];
 /// The beginnings of the statements that a transaction in ROW format may have besides its savepoints.
 const HARMLESS_STATEMENTS: [&[u8]; 5] = [b"CREATE", b"ALTER", b"DROP", b"TRUNCATE", b"# Dummy"];
 
@@ -144,7 +142,9 @@ impl OpenEntry {
                     && system_rows::TABLES.contains(&&*map.table)
                 {
                     MappedTable::System(map)
-                } else if HIDDEN_DATABASES.contains(&&*map.database) {
+                } else if catalog::reshard::is_shadow_database(&map.database)
+                    || &*map.database == SYSTEM_DATABASE
+                {
                     MappedTable::Hidden
                 } else {
                     MappedTable::Spooled(self.rows.add_table(map, event))

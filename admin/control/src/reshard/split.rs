@@ -62,7 +62,8 @@ fn slot_cost(catalog: &Catalog, table: &TableMove) -> Option<SlotCost> {
         .copied()
         .zip(after)
         .filter(|(old, new)| old != new);
-    let (givers, takers): (BTreeSet<_>, BTreeSet<_>) = moved.clone().unzip();
+    let givers = BTreeSet::from_iter(moved.clone().map(|(old, _)| old));
+    let takers = BTreeSet::from_iter(moved.clone().map(|(_, new)| new));
     let copied = before
         .iter()
         .filter(|old| givers.contains(old) || takers.contains(old));

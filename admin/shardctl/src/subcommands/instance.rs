@@ -1,4 +1,4 @@
-//! `shardctl instance`: adds, lists, removes and rebuilds replicas.
+//! `shardctl instance`: adds, lists, verifies, removes and rebuilds replicas.
 
 use crate::cli::{ChangeOptions, Format, WaitOption};
 use crate::client::Client;
@@ -23,7 +23,7 @@ pub(crate) enum Verb {
     Status,
     /// Add a replica to a shard; the server and the primary are checked first.
     ///
-    /// An empty server receives a copy of the primary's data, online. A server that is already a copy of the
+    /// An empty server receives a copy of the shard's data, online. A server that is already a copy of the
     /// shard keeps its data.
     #[command(
         after_help = "Examples:\n  shardctl instance add s1 10.0.1.11 --zone east --dry-run\n  shardctl \
@@ -57,7 +57,10 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Discard a replica's data and copy the primary's, for example after a quarantine.
+    /// Discard a replica's data and copy the shard's, for example after a quarantine.
+    ///
+    /// The copy comes from a healthy replica if there is one, on MariaDB else from the latest backup, and from
+    /// the primary last.
     #[command(after_help = "Example:\n  shardctl instance rebuild s1-2")]
     Rebuild {
         /// Instance name, or HOST:PORT.
@@ -65,6 +68,19 @@ pub(crate) enum Verb {
         /// Rebuild it even if it is the last replica that acknowledges commits.
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        wait: WaitOption,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Compare a replica's rows with its primary's, while both stay in use. Exits with 1 if they differ.
+    ///
+    /// A replica that differs is neither promoted nor read from until it is rebuilt. The setting
+    /// replica_verify_interval_s verifies all replicas periodically.
+    #[command(after_help = "Example:\n  shardctl instance verify s1-2")]
+    Verify {
+        /// Instance name, or HOST:PORT.
+        name: String,
         #[command(flatten)]
         wait: WaitOption,
         #[command(flatten)]
@@ -129,6 +145,11 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
             wait,
             options,
         } => rebuild(client, name, *force, *wait, options).await,
+        Verb::Verify {
+            name,
+            wait,
+            options,
+        } => verify(client, name, *wait, options).await,
         Verb::Set {
             name,
             zone,
@@ -259,6 +280,26 @@ async fn rebuild(
     submitted
         .report_as(client, &format!("Rebuilt instance {name}."))
         .await
+}
+
+async fn verify(
+    client: &Client,
+    name: &str,
+    wait: WaitOption,
+    options: &ChangeOptions,
+) -> CliResult {
+    let found = find(client, name).await?;
+    let instance = found
+        .ok_or_else(|| format!("there is no instance {name}"))?
+        .name;
+    let equal = format!("Instance {instance} has the same rows as its primary.");
+    let command = AdminCommand::Replication(ReplicationCommand::VerifyInstance { instance });
+    let submitted = JobCommand::submit(client, command, options, None).await?;
+    if !wait.applies(options) || submitted.jobs.is_empty() {
+        return submitted.report(client).await;
+    }
+    submitted.wait(client, Until::Completed).await?;
+    submitted.report_as(client, &equal).await
 }
 
 /// Shows the progress of provisioning, and waits until the replica replicates and acknowledges as intended.

@@ -75,6 +75,7 @@ impl Catalog {
             Command::SetAlterStage(job, stage) => self.job_mut(*job)?.set_alter_stage(*stage),
             Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
             Command::FinishProvisioning { job } => self.set_provisioning_state(*job, Active)?,
+            Command::Verification(command) => self.change_verification(command)?,
             Command::AbandonJob { job } => self.abandon_job(*job)?,
             Command::Job { job, transition } => self.transition_job(*job, *transition)?,
             Command::AsJobOwner {

@@ -19,7 +19,7 @@ pub enum JobType {
     Import,
     /// Resharding.
     Reshard,
-    /// A copy of a primary's data to a replica.
+    /// A copy of a shard's data to a replica.
     Provision,
     /// A build of global indexes.
     Index,
@@ -27,6 +27,8 @@ pub enum JobType {
     Backup,
     /// The producer of the change stream.
     Stream,
+    /// A comparison of a replica's rows with its primary's.
+    Verify,
 }
 
 impl JobType {
@@ -40,6 +42,7 @@ impl JobType {
             JobType::Index => "index",
             JobType::Backup => "backup",
             JobType::Stream => "stream",
+            JobType::Verify => "verify",
         }
     }
 }
@@ -192,6 +195,7 @@ impl Catalog {
             state: job.state,
         });
         let jobs = jobs.chain(self.provisioning_jobs().map(|job| job.lease));
+        let jobs = jobs.chain(self.verification_jobs().map(|job| job.lease));
         let jobs = jobs.chain(self.backups.leases());
         let jobs = jobs.chain(self.active_stream().map(|stream| stream.lease()));
         jobs.chain(self.reshards.iter().map(|(id, reshard)| JobLease {
@@ -228,6 +232,9 @@ impl Catalog {
         }
         if let Some(job) = self.provisioning_job(id) {
             return self.transition_provisioning(job.lease, transition);
+        }
+        if self.verification_job(id).is_some() {
+            return self.transition_verification(id, transition);
         }
         if self.backups.jobs.contains_key(&id) {
             return self.backups.transition(id, transition);

@@ -1,5 +1,6 @@
 //! What operators ask of a shard's replica set.
 
+use super::verification::ReplicaVerification;
 use super::{FailoverMode, PrimaryChange, PrimaryChangeKind, PrimaryChangePhase, invalid};
 use crate::engine::Capability;
 use crate::shard::{Instance, InstanceId, InstanceState, Role, Shard};
@@ -32,7 +33,7 @@ pub enum InstanceCommand {
         /// Remove it even if it is the last one that acknowledges commits.
         force: bool,
     },
-    /// Discards a replica's data and copies the primary's. The job's id is the new catalog's `last_id`.
+    /// Discards a replica's data and copies the shard's. The job's id is the new catalog's `last_id`.
     Rebuild {
         /// The replica.
         instance: String,
@@ -141,7 +142,10 @@ impl Catalog {
             }
             InstanceCommand::Rebuild { force, .. } => {
                 shard.check_dispensable(instance, *force)?;
-                let state = self.start_provisioning(&shard)?;
+                let needs_primary = shard
+                    .instance(instance)
+                    .is_some_and(Instance::has_other_data);
+                let state = self.start_provisioning(&shard, needs_primary)?;
                 let replica = shard.instance_mut(instance)?;
                 if let InstanceState::Provisioning { job, .. } = replica.state {
                     return invalid(format!(
@@ -150,6 +154,7 @@ impl Catalog {
                     ));
                 }
                 replica.state = state;
+                replica.verification.forget_data();
             }
             InstanceCommand::SetZone { zone, .. } => {
                 check_zone(zone)?;
@@ -166,7 +171,10 @@ impl Catalog {
         Ok(())
     }
 
-    fn find_instance(&self, name: &str) -> Result<(crate::ShardId, InstanceId), Rejected> {
+    pub(super) fn find_instance(
+        &self,
+        name: &str,
+    ) -> Result<(crate::ShardId, InstanceId), Rejected> {
         let found = self.instance_named(name).map(|(s, i)| (s.id, i.id));
         found.ok_or_else(|| Rejected::Missing(format!("instance {name}")))
     }
@@ -195,7 +203,7 @@ impl Catalog {
         let name = names.find(|name| all.iter().all(|i| i.name != *name));
         let id = self.next_instance_id();
         let state = if provision {
-            self.start_provisioning(shard)?
+            self.start_provisioning(shard, false)?
         } else {
             InstanceState::Active
         };
@@ -208,11 +216,16 @@ impl Catalog {
             zone: zone.to_string(),
             state,
             acknowledges: false,
+            verification: ReplicaVerification::default(),
         });
         Ok(())
     }
 
-    fn start_provisioning(&mut self, shard: &Shard) -> Result<InstanceState, Rejected> {
+    fn start_provisioning(
+        &mut self,
+        shard: &Shard,
+        needs_primary: bool,
+    ) -> Result<InstanceState, Rejected> {
         shard.check_not_external()?;
         self.last_id += 1;
         let job = JobId(self.last_id);
@@ -220,6 +233,7 @@ impl Catalog {
             job,
             owner: 0,
             paused: false,
+            needs_primary,
         })
     }
 
@@ -236,6 +250,9 @@ impl Catalog {
             None => "it belongs to another shard".to_string(),
             Some(i) if i.role == Role::Primary => "it is already the primary".to_string(),
             Some(i) if !i.is_active() => format!("it is {}", i.state.name()),
+            Some(i) if i.verification.difference.is_some() && !kind.accepts_data_loss() => {
+                "its rows differ from the primary's".to_string()
+            }
             Some(i) if is_planned && self.evacuated_zones.contains(&i.zone) => {
                 format!(
                     "its zone is evacuated; run shardctl zone restore {} first",

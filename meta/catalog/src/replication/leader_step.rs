@@ -194,6 +194,7 @@ impl Shard {
                     why: why.clone(),
                     may_hold_only_copy: false,
                 };
+                self.count_divergence();
             }
             LeaderStep::BinlogGap => self.replication.has_binlog_gap = true,
             LeaderStep::NewBinlogGeneration => self.begin_binlog_generation(),
@@ -250,6 +251,7 @@ impl Shard {
     }
 
     fn begin_binlog_generation(&mut self) {
+        self.count_divergence();
         self.replication.has_binlog_gap = false;
         self.replication.binlog_generation = self.replication.binlog_generation.wrapping_add(1);
         for replica in self.instances.iter_mut().skip(1) {

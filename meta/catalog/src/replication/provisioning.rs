@@ -1,4 +1,4 @@
-//! The job that copies a primary's data to an instance. Its record is [`InstanceState::Provisioning`].
+//! The job that copies a shard's data to an instance. Its record is [`InstanceState::Provisioning`].
 
 use super::invalid;
 use crate::shard::{Instance, InstanceState, Shard};
@@ -19,7 +19,10 @@ pub struct CopyProgress {
 impl Instance {
     /// Returns the lease of the job that provisions the instance, if there is one.
     pub fn provisioning_lease(&self) -> Option<JobLease> {
-        let InstanceState::Provisioning { job, owner, paused } = self.state else {
+        let InstanceState::Provisioning {
+            job, owner, paused, ..
+        } = self.state
+        else {
             return None;
         };
         Some(JobLease {
@@ -35,15 +38,28 @@ impl Instance {
     }
 }
 
-/// An unfinished job that copies a primary's data to a replica.
+/// An unfinished job that copies a shard's data to a replica.
 #[derive(Debug)]
 pub struct ProvisioningJob<'c> {
     /// The job's id, owner and state.
     pub lease: JobLease,
-    /// The shard whose primary is copied.
+    /// The shard that is copied.
     pub shard: &'c Shard,
     /// The instance that receives the copy.
     pub target: &'c Instance,
+}
+
+impl ProvisioningJob<'_> {
+    /// Returns true if no other replica and no backup may be copied.
+    pub fn needs_primary(&self) -> bool {
+        matches!(
+            self.target.state,
+            InstanceState::Provisioning {
+                needs_primary: true,
+                ..
+            }
+        )
+    }
 }
 
 impl Catalog {
@@ -70,6 +86,7 @@ impl Catalog {
     pub(crate) fn has_copy_job(&self, id: JobId) -> bool {
         self.provisioning_job(id).is_some()
             || self.backups.jobs.contains_key(&id)
+            || self.verification_job(id).is_some()
             || self.jobs.contains_key(&id)
     }
 
@@ -92,7 +109,16 @@ impl Catalog {
                 return invalid(format!("job {} has no statement", job.0));
             }
         };
-        self.set_provisioning_state(job, InstanceState::Provisioning { job, owner, paused })
+        let needs_primary = self
+            .provisioning_job(job)
+            .is_some_and(|job| job.needs_primary());
+        let state = InstanceState::Provisioning {
+            job,
+            owner,
+            paused,
+            needs_primary,
+        };
+        self.set_provisioning_state(job, state)
     }
 
     /// Changes the state of the instance that `job` provisions.

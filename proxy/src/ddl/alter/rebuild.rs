@@ -115,7 +115,7 @@ impl DdlExecutor<'_> {
         let sql = request.clauses.with_default_options(request.run.text);
         job.set_streamed(Vec::from_iter(self.stream_statement(&sql).await?));
         let shared = &self.worker.shared;
-        let report = run_preflight(shared.meta.clone(), shared.directory.clone(), &job);
+        let report = run_preflight(shared.meta.clone(), shared.directory.clone(), &mut job);
         let report = self.cancellable(report).await?;
         let report = report.map_err(|why| DdlError::RebuildNotStarted {
             table: table.name.to_string(),

@@ -230,8 +230,8 @@ impl DdlExecutor<'_> {
         if table.sharding().is_none() {
             return;
         }
-        for why in rebalance::preflight::job_checks::definition_obstacles(table) {
-            let text = format!("The table cannot be resharded later. {why}");
+        for obstacle in rebalance::preflight::definition_obstacles::of_table(table) {
+            let text = format!("The table cannot be resharded later. {}", obstacle.why);
             self.notes.add_warning(text);
         }
     }
