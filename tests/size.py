@@ -5,6 +5,7 @@ The cluster has a replica on each shard and two proxies, and its data is on disk
 """
 import argparse
 import shutil
+import signal
 import sys
 import tempfile
 from pathlib import Path
@@ -26,6 +27,7 @@ def main():
     parser.add_argument("--hold-s", type=int, default=180, help="how long the throttle holds each pass")
     parser.add_argument("--port", type=int, default=25200, help="the first of 200 ports")
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     directory = Path(tempfile.mkdtemp(prefix="size-", dir=options.bin.resolve().parent))
     cluster = QuickstartCluster(options, directory)
     try:

@@ -28,25 +28,26 @@ class QuickstartCluster:
         self.directory = directory
         self.server = ["--server", options.mysql.resolve() / "root/bin/mysqld"] if options.mysql else []
         self.first_ports = {"first": options.port, "second": options.port + 2, "restored": options.port + 100}
+        self.second_proxy = None
         self.proxies = [self.first_ports["first"], self.first_ports["second"]]
 
-    def quickstart(self, name, *more):
+    def command(self, name, *more):
         port = self.first_ports[name]
-        command = [self.bin / "shardwright", "quickstart", "--dir", self.directory / name, "--detach"]
+        command = [self.bin / "shardwright", "quickstart", "--dir", self.directory / name]
         command += ["--mysql-port", port, "--admin-port", port + 1, "--server-ports-from", port + 10, *more]
-        subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
+        return list(map(str, command))
+
+    def quickstart(self, name, *more):
+        subprocess.run(self.command(name, "--detach", *more), check=True, stdout=subprocess.DEVNULL)
 
     def start(self):
         shape = ["--shards", 2, "--replicas", 1, "--meta", 1, "--shard-option", BUFFER_POOL]
         self.quickstart("first", "--no-demo", *shape, *self.server)
         (self.directory / "second").mkdir(exist_ok=True)
-        self.start_second_proxy()
-
-    def start_second_proxy(self):
-        shards = self.directory / "second/shards"
-        if not shards.exists():
-            shards.symlink_to(self.directory / "first/shards")
-        self.quickstart("second", "--no-demo", "--join", self.directory / "first")
+        command = self.command("second", "--no-demo", "--until-stdin-closes", "--join", self.directory / "first")
+        with open(self.directory / "second.log", "a") as log:
+            self.second_proxy = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
+        assert b"ready\n" in self.second_proxy.stdout, "the second proxy has not started"
 
     def restore(self, location):
         """Returns the port of the new cluster."""
@@ -54,12 +55,14 @@ class QuickstartCluster:
         return self.first_ports["restored"]
 
     def stop(self, *names):
-        for name in names or ["restored", "second", "first"]:
+        if self.second_proxy and not names:
+            self.second_proxy.kill()
+        for name in names or ["restored", "first"]:
             command = [self.bin / "shardwright", "quickstart", "--dir", self.directory / name, "--stop"]
             subprocess.run(command, capture_output=True)
 
     def proxy_pids(self):
-        return [int((self.directory / name / "quickstart.pid").read_text()) for name in ["first", "second"]]
+        return [int((self.directory / "first/quickstart.pid").read_text()), self.second_proxy.pid]
 
     def kill_and_start_proxies(self, pause_s=0):
         for pid in self.proxy_pids():

@@ -25,6 +25,9 @@ def await_jobs(cluster):
     """Waits until all jobs have completed, and the replicas have caught up."""
     while unfinished := [job for job in cluster.ctl("job", "list") if job["state"] != "completed"]:
         assert all(job["state"] == "running" for job in unfinished), unfinished
+        # An ALTER that adds a global index keeps its rollback window open for a while.
+        if len(unfinished) == 1 and "rollback window is open" in unfinished[0]["progress"]:
+            cluster.try_ctl("reshard", "finish", unfinished[0]["job"], "--yes")
         time.sleep(0.5)
     while any((instance["lag_ms"] or 0) > 2_000 for instance in cluster.ctl("instance", "list")):
         time.sleep(0.5)

@@ -113,13 +113,8 @@ pub async fn differences_are_found_and_rebuilt(cluster: &Cluster) {
         "{last}"
     );
     let jobs = json(cluster, &["job", "list"]);
-    assert!(
-        jobs.as_array()
-            .unwrap()
-            .iter()
-            .all(|job| job["job_type"] != "provision"),
-        "{jobs}"
-    );
+    assert_eq!(jobs[0]["job_type"], "verify", "{jobs}");
+    assert_eq!(instance(cluster, "s1-2")["state"], "diverged");
 
     cluster.set("replica_verify_interval_s", "0");
     change_unlogged(
@@ -129,7 +124,10 @@ pub async fn differences_are_found_and_rebuilt(cluster: &Cluster) {
     )
     .await;
     ctl_ok(cluster, &["instance", "verify", "s1-3"]);
-    assert_eq!(instance(cluster, "s1-3")["error"], "");
+    eventually("the replica is trusted again", async || {
+        instance(cluster, "s1-3")["error"] == ""
+    })
+    .await;
     ctl_ok(cluster, &["instance", "rebuild", "s1-2", "--yes"]);
     ctl_ok(cluster, &verify);
 }
