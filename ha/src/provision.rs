@@ -111,6 +111,7 @@ impl ProvisionHandler {
         // A stall ends the attempt from outside, so it counts as failed from the start.
         history.failures.record(&donor);
         let replica = donor.replica().map(|replica| replica.id);
+        let source = donor.replica().unwrap_or(shard.primary());
         let is_primary = matches!(donor, Donor::Primary);
         let has_lost_donor = |now: &Arc<Catalog>| {
             now.shards.get(&shard.id).is_none_or(|now| {
@@ -125,6 +126,9 @@ impl ProvisionHandler {
         // The lock is held until the job has ended.
         let _server = tokio::select! {
             server = self.copy(&attempt, server, donor, history) => server?,
+            () = self.topology.until_unreachable(shard.id, source.id) => {
+                return Err(JobError::Transient(format!("instance {} does not respond", source.name)));
+            }
             _ = updates.wait_for(has_lost_donor) => {
                 let why = format!("an instance of shard {} changed or failed during the copy", shard.name);
                 return Err(JobError::Transient(why));

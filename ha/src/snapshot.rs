@@ -10,6 +10,7 @@
 mod accounts;
 mod chunks;
 mod definitions;
+mod innodb_ids;
 mod locks;
 mod rows;
 mod sink;
@@ -28,6 +29,7 @@ use locks::SnapshotLocks;
 use shard::{GtidSet, Login};
 use std::time::Duration;
 use supervisor::Backoff;
+use tokio::sync::Mutex;
 
 /// How often the locks are taken to find a moment without prepared XA branches or long statements.
 const LOCK_ATTEMPTS_MAX: u32 = 50;
@@ -37,6 +39,8 @@ const XA_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The pause after an attempt that could not block commits.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);
 
+/// A connection may wait for hours, while a reader dumps a table without a key.
+const WHILE_IDLE: &str = "SET SESSION wait_timeout = 604800";
 const READER_SETTINGS: &str = "SET NAMES utf8mb4, character_set_results = binary, time_zone = '+00:00', \
     sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1, \
     net_write_timeout = 600, wait_timeout = 600, lock_wait_timeout = 10 \
@@ -66,6 +70,8 @@ pub struct ServerSnapshot {
     pub position: GtidSet,
     /// The connections that have the snapshot open.
     readers: Vec<InstanceConn>,
+    /// A connection that sees the present.
+    observer: Mutex<InstanceConn>,
     definitions: Definitions,
     /// The statements that restore the rows of tables without snapshots.
     unversioned_rows: Vec<Vec<u8>>,
@@ -119,9 +125,12 @@ impl ServerSnapshot {
                 "the server has closed its binlog, so its data has no GTID position; restart it";
             return Err(SnapshotError::Interrupted(why.to_string()));
         }
+        let SnapshotLocks(mut observer) = locks;
+        observer.run(WHILE_IDLE).await?;
         Ok(Self {
             position,
             readers,
+            observer: Mutex::new(observer),
             definitions,
             unversioned_rows,
             system_rows,
@@ -194,13 +203,16 @@ impl ServerSnapshot {
                     rows::dump(reader, &table.rows, &chunk.condition, self.packet_max, sink)
                         .await?;
                     table.check_unchanged(reader).await?;
+                    // Two tables can be swapped and swapped back while the dump runs.
+                    definitions
+                        .file_ids
+                        .check(&mut *self.observer.lock().await)
+                        .await?;
                     // Releases the table's metadata lock.
                     reader.run("ROLLBACK TO SAVEPOINT unlocked").await?;
                 }
-                // It may now wait for hours, while another one reads a table without a key.
-                reader
-                    .run("COMMIT; SET SESSION wait_timeout = 604800")
-                    .await?;
+                reader.run("COMMIT").await?;
+                reader.run(WHILE_IDLE).await?;
                 Ok::<_, SnapshotError>(())
             });
         try_join_all(readers).await.map(drop)
@@ -217,7 +229,7 @@ impl ServerSnapshot {
             rows::dump(reader, &table.rows, "TRUE", self.packet_max, sink).await?;
             table.check_unchanged(reader).await?;
         }
-        definitions.check_not_replaced(reader).await?;
+        definitions.table_ids.check(self.observer.get_mut()).await?;
         write_objects(&definitions.triggers, sink).await?;
         write_objects(&definitions.events, sink).await
     }

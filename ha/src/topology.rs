@@ -20,6 +20,9 @@ const SAMPLES_MAX: usize = 256;
 /// The age up to which a report is fresh, and the longest wait for a fresh one.
 const FRESH_FOR: Duration = Duration::from_millis(400);
 const REFRESH_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a job waits for an instance that fails its probes.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(30);
+const UNREACHABLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A moment at which the primary's position was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,6 +135,22 @@ impl Topology {
         self.request_probes();
         let mut retries = Backoff::fixed(REFRESH_POLL_INTERVAL).until(began + FRESH_FOR);
         while !self.is_fresh_at(began) && retries.wait().await {}
+    }
+
+    /// Returns once an instance has failed its probes for a while. A frozen server closes no connection.
+    pub(crate) async fn until_unreachable(&self, shard: ShardId, instance: InstanceId) {
+        let mut reached_at = Instant::now();
+        while reached_at.elapsed() < UNREACHABLE_AFTER {
+            tokio::time::sleep(UNREACHABLE_POLL_INTERVAL).await;
+            let report = self.report(shard).unwrap_or_default();
+            if report
+                .instances
+                .get(&instance)
+                .is_none_or(|seen| seen.probe.is_ok())
+            {
+                reached_at = Instant::now();
+            }
+        }
     }
 
     fn is_fresh_at(&self, time: Instant) -> bool {

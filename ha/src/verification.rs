@@ -5,6 +5,7 @@
 mod comparison;
 mod server_pair;
 
+use crate::topology::Topology;
 use bulk::{BulkEngine, BulkPart, BulkPass, ClusterShards, PartId};
 use catalog::replication::{VerificationCommand, VerificationJob, VerificationOutcome};
 use catalog::{Change, Command, JobLease, Table};
@@ -24,20 +25,29 @@ const ATTEMPTS_MAX: u32 = 240;
 const TABLES_SHOWN: usize = 3;
 
 /// Runs the jobs of `shardctl instance verify`.
-pub struct VerificationHandler(ClusterShards);
+#[derive(Clone)]
+pub struct VerificationHandler {
+    shards: ClusterShards,
+    topology: Arc<Topology>,
+}
 
 impl VerificationHandler {
     /// `directory` has this process's logins.
-    pub fn new(meta: Arc<dyn MetaService>, directory: Arc<ShardDirectory>) -> Self {
-        Self(ClusterShards { meta, directory })
+    pub fn new(
+        meta: Arc<dyn MetaService>,
+        directory: Arc<ShardDirectory>,
+        topology: Arc<Topology>,
+    ) -> Self {
+        let shards = ClusterShards { meta, directory };
+        Self { shards, topology }
     }
 }
 
 impl JobHandler for VerificationHandler {
     fn run(&self, lease: JobLease) -> LocalBoxFuture<'_, ()> {
-        let shards = self.0.clone();
+        let Self { shards, topology } = self.clone();
         Box::pin(bulk::thread::run(async move || {
-            let attempt = async || attempt(&shards, lease).await;
+            let attempt = async || attempt(&shards, &topology, lease).await;
             jobs::retry_job(&*shards.meta, lease, ATTEMPTS_MAX, attempt).await;
         }))
     }
@@ -57,7 +67,11 @@ impl Verdict {
     }
 }
 
-async fn attempt(shards: &ClusterShards, lease: JobLease) -> Result<(), JobError> {
+async fn attempt(
+    shards: &ClusterShards,
+    topology: &Topology,
+    lease: JobLease,
+) -> Result<(), JobError> {
     let catalog = shards.catalog();
     let Some(job) = catalog.verification_job(lease.id) else {
         return Ok(());
@@ -70,7 +84,12 @@ async fn attempt(shards: &ClusterShards, lease: JobLease) -> Result<(), JobError
     });
     let replica = job.replica;
     let Verdict { outcome, error } = if replica.is_active() {
-        compare(shards, &job, tables.map(|table| &**table)).await?
+        tokio::select! {
+            verdict = compare(shards, &job, tables.map(|table| &**table)) => verdict?,
+            () = topology.until_unreachable(job.shard.id, replica.id) => {
+                return Err(JobError::Transient(format!("instance {} does not respond", replica.name)));
+            }
+        }
     } else {
         Verdict::incomplete(format!(
             "instance {} is {}",
@@ -145,7 +164,7 @@ async fn compare(
     undecided.extend((more > 0).then(|| format!("{more} more tables")));
     Ok(Verdict::incomplete(format!(
         "could not compare all rows of {}, which kept changing or stayed locked; all others are equal. Try \
-         again under less load, and give every table a primary key",
+         again under less load, or give them a primary key that resharding supports",
         undecided.join(", ")
     )))
 }

@@ -545,7 +545,11 @@ fn start_job_runner(
             backups: backup::latest_dump,
         };
         handlers.insert(JobType::Provision, Rc::new(provision));
-        let verification = ha::VerificationHandler::new(meta.clone(), proxy.directory.clone());
+        let verification = ha::VerificationHandler::new(
+            meta.clone(),
+            proxy.directory.clone(),
+            proxy.topology.clone(),
+        );
         handlers.insert(JobType::Verify, Rc::new(verification));
         let backups = BackupHandler::start(BackupContext {
             meta: meta.clone(),

@@ -215,10 +215,7 @@ fn immovable_tables(catalog: &Catalog) -> impl Iterator<Item = Finding> {
     let sharded = tables.filter(|table| table.sharding().is_some() && !table.is_view());
     let obstacles = sharded.flat_map(|table| definition_obstacles::of_table(table));
     obstacles.map(|obstacle| {
-        let text = format!(
-            "a table group cannot be resharded because of {}",
-            obstacle.why
-        );
+        let text = format!("a table group cannot be resharded: {}", obstacle.why);
         Finding::new(Severity::Warning, "resharding", text, &obstacle.steps)
     })
 }

@@ -22,7 +22,7 @@ pub enum JobRequest {
 pub struct JobView {
     /// Job id.
     pub job: u64,
-    /// `backup`, `ddl`, `import`, `index`, `provision` or `reshard`.
+    /// `backup`, `ddl`, `import`, `index`, `provision`, `reshard`, `stream` or `verify`.
     pub job_type: String,
     /// `running`, `paused` or `cancelling`; once the job has ended, `completed`, `failed`, `cancelled` or
     /// `rolled back`.

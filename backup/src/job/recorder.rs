@@ -50,7 +50,7 @@ impl ShardTrack {
     }
 }
 
-/// Records consecutive restore points. An error leaves it where it was, with the base copies that it has made.
+/// Records consecutive restore points. An error leaves it where it was, but keeps its base copies.
 pub(super) struct Recorder<'c> {
     cx: &'c JobContext,
     method: BackupMethod,

@@ -93,9 +93,9 @@ async fn ends_identical(
     table: &str,
     clauses: &IndexClauses,
 ) -> Result<bool, BackupError> {
-    let copy = format!("{}.rehearsal", journal::DATABASE);
+    let copy = format!("{}.validation", journal::DATABASE);
     conn.run(&format!("DROP TABLE IF EXISTS {copy}")).await?;
-    let rehearsal = async {
+    let validation = async {
         conn.run(&format!("CREATE TABLE {copy} LIKE {table}"))
             .await?;
         let before = definition(conn, &copy).await?;
@@ -106,7 +106,7 @@ async fn ends_identical(
         Ok::<_, BackupError>(definition(conn, &copy).await? == before)
     };
     // A lost connection fails the next statement too.
-    let is_identical = rehearsal.await.unwrap_or(false);
+    let is_identical = validation.await.unwrap_or(false);
     conn.run(&format!("DROP TABLE IF EXISTS {copy}")).await?;
     Ok(is_identical)
 }

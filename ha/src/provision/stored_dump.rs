@@ -20,7 +20,8 @@ const WRITERS: usize = 4;
 /// How long the storage and the primary may take to show whether a backup can be used.
 const FIND_TIMEOUT: Duration = Duration::from_secs(60);
 /// When the management account got its password, in Unix seconds.
-const PASSWORD_CHANGED: &str = "SELECT CAST(IFNULL(JSON_VALUE(Priv, '$.password_last_changed'), 0) AS UNSIGNED) \
+const PASSWORD_CHANGED: &str = "\
+    SELECT CAST(IFNULL(JSON_VALUE(Priv, '$.password_last_changed'), 0) AS UNSIGNED) \
     FROM mysql.global_priv WHERE BINARY CONCAT(User, '@', Host) = BINARY CURRENT_USER()";
 
 /// A statement of a dump.

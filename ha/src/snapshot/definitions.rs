@@ -1,5 +1,6 @@
 //! Reads the definitions of a server's databases, tables, sequences and stored objects.
 
+use super::innodb_ids::InnoDbIds;
 use super::rows::{DumpedColumn, RowSource, RowWrite};
 use super::sink::SnapshotError;
 use crate::server::{InstanceConn, InstanceError};
@@ -28,7 +29,7 @@ const GRANT_TABLES: [&str; 7] = [
     "roles_mapping",
 ];
 
-/// Engines that store rows but have no snapshots. A backup reads their tables while commits are blocked.
+/// Engines that store rows but have no snapshots. A dump reads their tables while commits are blocked.
 const UNVERSIONED_ENGINES: [&str; 5] = ["MyISAM", "Aria", "MEMORY", "CSV", "ARCHIVE"];
 /// Maximum total size of those tables, in bytes.
 const UNVERSIONED_BYTES_MAX: u64 = 16 << 20;
@@ -42,8 +43,7 @@ pub enum SnapshotPurpose {
     /// A MariaDB replica: no XA branch is prepared at the position, and the dump replaces all accounts.
     Replica,
     /// A backup, whose binlog starts before the snapshot and supplies prepared XA branches and changes of
-    /// accounts. The dump adds accounts, except those of proxies, and includes small non-transactional
-    /// tables.
+    /// accounts. The dump adds accounts, except those of proxies.
     Backup,
 }
 
@@ -117,8 +117,9 @@ pub(super) struct Definitions {
     pub system_tables: Vec<SystemTable>,
     /// True if a backup leaves out the table of the change stream.
     omits_table: bool,
-    /// InnoDB's id of each table and partition.
-    table_ids: HashMap<String, u64>,
+    /// InnoDB's id of each table and partition, and of each of their files.
+    pub table_ids: InnoDbIds,
+    pub file_ids: InnoDbIds,
 }
 
 /// A row of `information_schema.TABLES`.
@@ -195,7 +196,7 @@ impl Definitions {
                     unversioned_bytes += listed.bytes;
                     let fits = UNVERSIONED_ENGINES.contains(&engine)
                         && unversioned_bytes <= UNVERSIONED_BYTES_MAX;
-                    if !is_backup || !fits {
+                    if !fits {
                         let why = "is not a readable InnoDB table; convert it to InnoDB";
                         return Err(unsupported(name, why));
                     }
@@ -214,7 +215,8 @@ impl Definitions {
             events: Vec::new(),
             system_tables: system_tables(columns),
             omits_table,
-            table_ids: table_ids(reader).await?,
+            table_ids: InnoDbIds::of_tables(reader).await?,
+            file_ids: InnoDbIds::of_files(reader).await?,
         };
         if is_backup {
             all.routines = read_objects(reader, "ROUTINE", "ROUTINE_TYPE", "ROUTINE_TYPE").await?;
@@ -232,17 +234,6 @@ impl Definitions {
     pub(super) fn can_start_replica(&self) -> bool {
         let is_readable = |table: &SystemTable| !table.rows.columns.is_empty();
         !self.omits_table && self.system_tables.iter().all(is_readable)
-    }
-
-    /// Fails if another table has taken a table's name, since the dump may then have read the wrong one.
-    pub(super) async fn check_not_replaced(
-        &self,
-        reader: &mut InstanceConn,
-    ) -> Result<(), SnapshotError> {
-        let now = table_ids(reader).await?;
-        let mut known = self.table_ids.iter();
-        let replaced = known.find(|(name, id)| now.get(*name).is_some_and(|now| now != *id));
-        replaced.map_or(Ok(()), |(name, _)| Err(changed(name)))
     }
 }
 
@@ -364,21 +355,6 @@ async fn read_exact(login: &Login, name: &TableName) -> Result<String, ShardErro
     exact_definition::configure_connection(&mut conn, 10).await?;
     conn.run("SET time_zone = '+00:00'").await?;
     exact_definition::definition(&mut conn, name).await
-}
-
-async fn table_ids(reader: &mut InstanceConn) -> Result<HashMap<String, u64>, SnapshotError> {
-    let tables = if reader.mariadb {
-        "INNODB_SYS_TABLES"
-    } else {
-        "INNODB_TABLES"
-    };
-    let sql = format!("SELECT NAME, TABLE_ID FROM information_schema.{tables}");
-    Ok(reader
-        .conn
-        .query::<(String, u64), _>(sql)
-        .await?
-        .into_iter()
-        .collect())
 }
 
 async fn read_columns(reader: &mut InstanceConn) -> Result<Columns, SnapshotError> {

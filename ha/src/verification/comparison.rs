@@ -27,8 +27,6 @@ const LOCKED_ROWS_MAX: u64 = 10_000;
 /// How often, and at which interval, a range that cannot be divided is compared.
 const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
-/// A keyed chunk that takes longer has met a frozen server.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(600);
 /// The finding that some rows could not be compared.
 const UNDECIDED: &str = "undecided";
 
@@ -37,7 +35,7 @@ const UNDECIDED: &str = "undecided";
 pub(super) enum ComparisonError {
     #[error(transparent)]
     Shard(#[from] ShardError),
-    #[error("the replica does not catch up with its primary, or a server does not respond")]
+    #[error("the replica does not catch up with its primary")]
     Stalled,
     #[error("{0}")]
     Differs(String),
@@ -58,10 +56,17 @@ struct KeyRange {
 }
 
 /// The result of comparing a range.
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Compared {
-    /// The number of its rows on the primary.
-    rows: u64,
-    is_equal: bool,
+    on_primary: Checksum,
+    /// `None` if the replica lacks the table or a column.
+    on_replica: Option<Checksum>,
+}
+
+impl Compared {
+    fn is_equal(self) -> bool {
+        self.on_replica == Some(self.on_primary)
+    }
 }
 
 /// Compares the chunks of one table.
@@ -124,11 +129,11 @@ impl<'c, 'p> TableComparison<'c, 'p> {
         let mut unsettled = vec![chunk];
         while let Some(range) = unsettled.pop() {
             let compared = self.compare(&range).await?;
-            chunk_rows.get_or_insert(compared.rows);
-            if compared.is_equal {
+            chunk_rows.get_or_insert(compared.on_primary.rows);
+            if compared.is_equal() {
                 continue;
             }
-            match self.middle(&range, compared.rows).await? {
+            match self.middle(&range, compared.on_primary.rows).await? {
                 Some(middle) => {
                     let middle = Some(middle);
                     unsettled.push(KeyRange {
@@ -161,8 +166,8 @@ impl<'c, 'p> TableComparison<'c, 'p> {
             replica_checksum(&mut conns.replica, &sql)
         )?;
         Ok(Compared {
-            rows: on_primary.rows,
-            is_equal: on_replica == Some(on_primary),
+            on_primary,
+            on_replica,
         })
     }
 
@@ -185,19 +190,27 @@ impl<'c, 'p> TableComparison<'c, 'p> {
     /// Decides about a range that has seemed to differ and cannot be divided.
     async fn settle(&mut self, range: &KeyRange) -> Result<(), ComparisonError> {
         let mut rounds = Backoff::fixed(ROUND_PAUSE).attempts(ROUNDS_MAX);
+        let mut results = Vec::new();
         while rounds.next_attempt().await {
             let compared = self.compare(range).await?;
-            if compared.is_equal {
+            if compared.is_equal() {
                 return Ok(());
             }
-            if compared.rows > LOCKED_ROWS_MAX {
+            if compared.on_primary.rows > LOCKED_ROWS_MAX {
+                results.push(compared);
                 continue;
             }
-            match self.compare_locked(range, compared.rows).await? {
+            match self.compare_locked(range, compared.on_primary.rows).await? {
                 Some(true) => return Ok(()),
                 Some(false) => return Err(ComparisonError::Differs(self.describe(range).await?)),
                 None => {}
             }
+        }
+        // Rows that nobody changes need no locks.
+        if results.len() == ROUNDS_MAX as usize
+            && results.iter().all(|result| *result == results[0])
+        {
+            return Err(ComparisonError::Differs(self.describe(range).await?));
         }
         self.is_undecided = true;
         Ok(())
@@ -321,11 +334,7 @@ impl ChunkWorker for TableComparison<'_, '_> {
         low: Option<&KeyBound>,
         size: &mut ChunkSize,
     ) -> Result<ProcessedChunk, ComparisonError> {
-        if self.scan.is_none() {
-            return self.compare_chunk(low, size).await;
-        }
-        let compared = timeout(CHUNK_TIMEOUT, self.compare_chunk(low, size)).await;
-        compared.unwrap_or(Err(ComparisonError::Stalled))
+        self.compare_chunk(low, size).await
     }
 
     async fn checkpoint_conn(&mut self) -> Result<&mut ServerConn, ComparisonError> {

@@ -61,23 +61,22 @@ pub(crate) async fn assign_databases(
     if flavor.mariadb {
         return Ok(());
     }
-    for moved in &mut job.tables {
+    // The new definition of an ALTER TABLE has lost the chosen names, so its rebuild must stay refused.
+    for moved in job
+        .tables
+        .iter_mut()
+        .filter(|moved| moved.rebuild.is_none())
+    {
         let table = plan.tables.iter().find(|table| table.name == moved.name);
-        let Some((table, holder)) = table.and_then(|table| Some((table, table.holders.first()?)))
-        else {
+        let Some(holder) = table.and_then(|table| table.holders.first()) else {
             continue;
         };
         let mut conn = servers.connect(*holder).await?;
-        let serving = exact_definition(&mut conn, &table.name).await?;
-        let altered = table
-            .conversion
-            .as_ref()
-            .and_then(|conversion| conversion.create.as_ref());
-        let mut definitions = altered.into_iter().chain([&serving]);
-        moved.has_own_databases = conn.has(Capability::Binlog)
-            && definitions
-                .any(|create| !chosen_names(create, &table.name.table, flavor).is_empty())
-            && may_create_shadow_databases(&mut conn).await?;
+        if conn.has(Capability::Binlog) {
+            let create = exact_definition(&mut conn, &moved.name).await?;
+            moved.has_own_databases = !chosen_names(&create, &moved.name.table, flavor).is_empty()
+                && may_create_shadow_databases(&mut conn).await?;
+        }
     }
     Ok(())
 }

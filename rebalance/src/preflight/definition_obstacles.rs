@@ -22,9 +22,24 @@ impl fmt::Display for DefinitionObstacle {
     }
 }
 
-/// Returns the obstacles in a table's key and columns.
+/// Returns the obstacles in a table's engine, key and columns.
 pub fn of_table(table: &Table) -> Vec<DefinitionObstacle> {
-    of_key(table).into_iter().chain(of_columns(table)).collect()
+    let whole = [of_engine(table), of_key(table)].into_iter().flatten();
+    whole.chain(of_columns(table)).collect()
+}
+
+fn of_engine(table: &Table) -> Option<DefinitionObstacle> {
+    let name = &table.name;
+    table
+        .definition
+        .non_transactional
+        .then(|| DefinitionObstacle {
+            why: format!("{name} has a storage engine without transactions: use InnoDB"),
+            steps: format!(
+                "run ALTER TABLE {} ENGINE = InnoDB, which blocks writes",
+                name.quoted()
+            ),
+        })
 }
 
 fn of_key(table: &Table) -> Option<DefinitionObstacle> {
@@ -37,10 +52,10 @@ fn of_key(table: &Table) -> Option<DefinitionObstacle> {
     Some(DefinitionObstacle {
         why: format!("{name}: {why}"),
         steps: format!(
-            "if some columns identify its rows, run ALTER TABLE {} {replacing}ADD PRIMARY KEY (...), which can \
-             block distributed transactions on it but no other writes. Otherwise stop its writers, create a \
-             table that also has an AUTO_INCREMENT primary key, fill it with INSERT ... SELECT, and swap the \
-             two with RENAME TABLE",
+            "if its sharding key and some more columns identify its rows, run ALTER TABLE {} {replacing}ADD \
+             PRIMARY KEY (...), which can block distributed transactions on it but no other writes. \
+             Otherwise stop its writers, create a table that also has an AUTO_INCREMENT primary key, fill it \
+             with INSERT ... SELECT, swap the two with RENAME TABLE, and drop the old one",
             name.quoted()
         ),
     })

@@ -94,8 +94,10 @@ pub async fn run_preflight(
     let plan = match CopyPlan::of(&catalog, servers.job, &reshard) {
         Ok(plan) => plan,
         Err(why) => {
-            out.obstacles.push(why);
             check_without_plan(&servers, &catalog, &asked.tables, &mut out).await?;
+            if !out.obstacles.iter().any(|known| known.starts_with(&why)) {
+                out.obstacles.insert(0, why);
+            }
             return Ok(out);
         }
     };

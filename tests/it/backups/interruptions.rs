@@ -157,8 +157,8 @@ async fn a_lost_snapshot_repeats_only_its_shard() {
     ];
     source.ctl(&create);
     let mut first = connect(servers[0].port).await;
-    let readers = "SELECT ID FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT % FROM `big`.% WHERE%' \
-                   AND ID <> CONNECTION_ID()";
+    let readers = "SELECT ID FROM information_schema.PROCESSLIST \
+                   WHERE INFO LIKE 'SELECT % FROM `big`.% WHERE%' AND ID <> CONNECTION_ID()";
     eventually("a reader is killed", async || {
         match first.query_first::<u64, _>(readers).await.unwrap() {
             Some(id) => first.query_drop(format!("KILL {id}")).await.is_ok(),

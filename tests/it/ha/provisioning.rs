@@ -25,6 +25,7 @@ const OBJECTS: &[&str] = &[
     "INSERT INTO kinds (e, day) VALUES ('invalid', '2021-02-31'), (DEFAULT, NULL)",
     "CREATE TABLE blobs (id INT PRIMARY KEY, b LONGBLOB)",
     "INSERT INTO blobs VALUES (1, ''), (2, REPEAT(x'27ff00', 1500000)), (3, 'x')",
+    "CREATE TABLE legacy ENGINE = MyISAM AS SELECT 7 AS n",
     "CREATE FUNCTION one() RETURNS INT DETERMINISTIC RETURN 1",
     "CREATE VIEW z AS SELECT id, one() AS n, '😀' AS face FROM kinds",
     "CREATE VIEW a AS SELECT * FROM z",
@@ -39,7 +40,7 @@ const OBJECTS: &[&str] = &[
 ];
 
 const COMPARED: &[&str] = &[
-    "CHECKSUM TABLE bank.accounts, p.blobs, p.kinds, mysql.columns_priv, mysql.roles_mapping",
+    "CHECKSUM TABLE bank.accounts, p.blobs, p.kinds, p.legacy, mysql.columns_priv, mysql.roles_mapping",
     "SELECT *, CAST(f AS DOUBLE), hidden FROM p.kinds ORDER BY id",
     "SELECT * FROM p.numbers",
     "SELECT * FROM p.a ORDER BY id",
@@ -164,11 +165,11 @@ async fn rebuild_under_cross_shard_writes_makes_an_exact_replica() {
     // A refused copy pauses its job, and a cancelled one never becomes a replica.
     run(
         &mut primary,
-        &["CREATE TABLE p.heap (id INT) ENGINE = MyISAM"],
+        &["CREATE TABLE p.versioned (id INT) WITH SYSTEM VERSIONING"],
     )
     .await;
     let rebuild = ["instance", "rebuild", "s1-2", "--force", "--yes"];
-    refused(&cluster, &rebuild, "p.heap cannot be copied");
+    refused(&cluster, &rebuild, "p.versioned cannot be copied");
     let job = json(&cluster, &["job", "list"])[0].clone();
     assert_eq!(job["state"], "paused");
     ctl_ok(&cluster, &["job", "cancel", &job["job"].to_string()]);
@@ -250,12 +251,26 @@ async fn a_rebuild_copies_a_replica_or_a_backup_and_the_primary_last() {
         &["instance", "verify", "s1-2"],
         "bank.accounts differ",
     );
-    for _ in 0..2 {
-        assert_eq!(
-            donors_of_rebuild(&cluster, "s1-2", &["s1-1"]).await,
-            ["s1-1"]
-        );
-    }
+    assert_eq!(
+        donors_of_rebuild(&cluster, "s1-2", &["s1-1"]).await,
+        ["s1-1"]
+    );
+
+    // This one is of a damaged primary, which is repaired without its binlog.
+    run(&mut primary, &damage).await;
+    refused(
+        &cluster,
+        &["instance", "verify", "s1-2"],
+        "bank.accounts differ",
+    );
+    ctl_ok(&cluster, &back_up);
+    let repair = ["UPDATE bank.accounts SET n = 1", "SET sql_log_bin = 1"];
+    run(&mut primary, &repair).await;
+    ctl_ok(&cluster, &["instance", "verify", "s1-2"]);
+    assert_eq!(
+        donors_of_rebuild(&cluster, "s1-2", &["s1-1"]).await,
+        ["s1-1"]
+    );
 
     ctl_ok(&cluster, &back_up);
     run(&mut client, &["UPDATE bank.accounts SET n = 2"]).await;

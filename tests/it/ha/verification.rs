@@ -22,8 +22,8 @@ async fn fill(cluster: &Cluster) {
         "CREATE TABLE t (id INT PRIMARY KEY, n INT, f FLOAT, note TEXT)",
         &format!(
             "INSERT IGNORE INTO t SELECT * FROM (SELECT DISTINCT a.d + 10 * b.d + 100 * c.d + 1000 * d.d + \
-             10000 * e.d AS id, 0 AS n, 1.5 AS f, 'x' AS note FROM digit a, digit b, digit c, digit d, digit e) \
-             AS numbers WHERE id < {ROWS}"
+             10000 * e.d AS id, 0 AS n, 1.5 AS f, 'x' AS note \
+             FROM digit a, digit b, digit c, digit d, digit e) AS numbers WHERE id < {ROWS}"
         ),
     ];
     run(&mut connect(cluster.port).await, &statements).await;
@@ -129,7 +129,15 @@ pub async fn differences_are_found_and_rebuilt(cluster: &Cluster) {
     })
     .await;
     ctl_ok(cluster, &["instance", "rebuild", "s1-2", "--yes"]);
+    let keyless = "CREATE TABLE v.keyless AS SELECT id FROM v.t WHERE id < 11000";
+    run(&mut connect(cluster.port).await, &[keyless]).await;
     ctl_ok(cluster, &verify);
+    change_unlogged(cluster, "s1-2", "DELETE FROM v.keyless LIMIT 1").await;
+    refused(cluster, &verify, "v.keyless differ");
+    ctl_ok(
+        cluster,
+        &["instance", "rebuild", "s1-2", "--force", "--yes"],
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

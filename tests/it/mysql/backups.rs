@@ -1,7 +1,9 @@
 //! Backups and restores of MySQL shards.
 
 use super::{MySql, installation, json, shard};
-use crate::backups::fixture::{Standalone, assert_replay_is_not_annotated, assert_restores};
+use crate::backups::fixture::{
+    Standalone, assert_replay_is_not_annotated, assert_restores, restore,
+};
 use crate::backups::point_in_time::restore_repeatedly;
 use crate::distributed_txn::atomic::network::namespace::enter_namespace;
 use crate::harness::binaries::shardctl;
@@ -9,6 +11,7 @@ use crate::harness::cluster::connect;
 use crate::harness::ports::free_port;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::tier::count;
+use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
@@ -139,4 +142,64 @@ async fn restores_hold_the_transfers_of_their_point() {
     if enter_namespace(module_path!(), "restores_hold_the_transfers_of_their_point") {
         restore_repeatedly(count("SHARDWRIGHT_RESTORES", 1, 10), Some(&installation())).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tables_that_are_swapped_and_swapped_back_keep_their_rows() {
+    let dir = TestDir::new("mysql-swapped");
+    let [server, target] = two_servers(&dir).await;
+    let source = Standalone::on(&[shard(&server)], &[]);
+    let mut c = source.connect().await;
+    let setup = [
+        "CREATE DATABASE d",
+        "USE d",
+        "CREATE TABLE a (id INT PRIMARY KEY)",
+        "CREATE TABLE b LIKE a",
+        "INSERT INTO a VALUES (1)",
+    ];
+    run(&mut c, &setup).await;
+    // They occupy all readers, and one of them until after `a` and `b` are read.
+    for (table, megabytes) in [3, 3, 3, 15].into_iter().enumerate() {
+        run(
+            &mut c,
+            &[&format!("CREATE TABLE keyless{table} (v LONGTEXT)")],
+        )
+        .await;
+        let row = format!("INSERT INTO keyless{table} VALUES (REPEAT('x', 1 << 20))");
+        run(&mut c, &vec![row.as_str(); megabytes]).await;
+    }
+    let location = source.dir.join("backups").display().to_string();
+    source.ctl(&[
+        "backup",
+        "create",
+        "--to",
+        &location,
+        "--max-rate",
+        "2",
+        "--no-wait",
+    ]);
+    let job = || source.ctl(&["job", "list"])[0].clone();
+    let mut direct = connect(server.port).await;
+    let swap = ["USE d", "RENAME TABLE a TO t, b TO a, t TO b"];
+    for megabytes in [1, 18] {
+        eventually("the backup advances or fails", async || {
+            let job = job();
+            job["bytes"][0].as_u64() >= Some(megabytes << 20)
+                || job["last_error"] != ""
+                || job["state"] != "running"
+        })
+        .await;
+        run(&mut direct, &swap).await;
+    }
+    eventually("the backup completes", async || {
+        job()["state"] == "completed"
+    })
+    .await;
+    let (code, text) = restore(&location, &[target.port], &[]);
+    assert_eq!(code, 0, "{text}");
+    let mut restored = connect(target.port).await;
+    assert_eq!(
+        restored.query_first("SELECT id FROM d.a").await.unwrap(),
+        Some(1)
+    );
 }

@@ -42,6 +42,9 @@ async fn named_checks_move_with_their_tables(c: &mut Conn, ctl: Ctl<'_>) {
             job_when(ctl, Value::is_null);
         }
     }
+    // With LOCK = NONE, only an online rebuild could run this.
+    let online = "ALTER TABLE n1.t MODIFY k BIGINT, LOCK = NONE";
+    assert!(c.query_drop(online).await.is_err());
     let after: Option<(String, String)> = c.query_first(show).await.unwrap();
     let check = "CONSTRAINT `small` CHECK ((`k` < 9))";
     assert!(before.unwrap().1.contains(check) && after.unwrap().1.contains(check));

@@ -157,7 +157,8 @@ async fn the_steps_that_inspect_and_plan_give_make_a_table_movable() {
     let mut c = connect(cluster.port).await;
     let setup = [
         "CREATE DATABASE m",
-        "CREATE TABLE m.t (a INT NOT NULL, s VARCHAR(9) CHARSET big5, e ENUM('', 'x')) SHARD BY HASH (a) ON (s1)",
+        "CREATE TABLE m.t (a INT NOT NULL, s VARCHAR(9) CHARSET big5, e ENUM('', 'x')) \
+         SHARD BY HASH (a) ON (s1)",
         "INSERT INTO m.t VALUES (1, 'a', ''), (2, 'b', 'x')",
     ];
     run(&mut c, &setup).await;

@@ -59,8 +59,8 @@ pub(crate) enum Verb {
     },
     /// Discard a replica's data and copy the shard's, for example after a quarantine.
     ///
-    /// The copy comes from a healthy replica if there is one, on MariaDB else from the latest backup, and from
-    /// the primary last.
+    /// The copy comes from a healthy replica if there is one, on MariaDB else from the latest backup, and
+    /// from the primary last.
     #[command(after_help = "Example:\n  shardctl instance rebuild s1-2")]
     Rebuild {
         /// Instance name, or HOST:PORT.

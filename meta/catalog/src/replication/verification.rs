@@ -179,17 +179,18 @@ impl Catalog {
         let shard = self.shard_mut(shard)?;
         let verification = &mut shard.instance_mut(id)?.verification;
         verification.running = None;
-        match outcome {
-            VerificationOutcome::Equal => verification.difference = None,
-            VerificationOutcome::Incomplete => {}
-            VerificationOutcome::Differs(what) => {
-                let is_news = verification.difference.replace(what.clone()).is_none();
-                if is_news {
-                    shard.count_divergence();
-                    // A promotion that was decided before must not happen.
-                    shard.replication.version += 1;
-                }
-            }
+        let difference = match outcome {
+            VerificationOutcome::Equal => None,
+            VerificationOutcome::Differs(what) => Some(what.clone()),
+            VerificationOutcome::Incomplete => return Ok(()),
+        };
+        let is_news = difference.is_some() != verification.difference.is_some();
+        verification.difference = difference;
+        if is_news {
+            // A difference ends by a repair that no binlog has, so its end outdates the backups too.
+            shard.count_divergence();
+            // A promotion that was decided before must not happen.
+            shard.replication.version += 1;
         }
         Ok(())
     }
