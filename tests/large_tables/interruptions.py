@@ -106,10 +106,14 @@ def interrupt_every_pass(cluster, options):
         for port in ports:
             run_on(port, f"CREATE TABLE big.{table} {COLUMNS}")
         fill(ports[0], table, range(options.rows), "1 + id DIV 10")
+    wasteful = []
     for work in PASSES:
-        if options.only and work is not table_import and work.__name__ not in options.only:
-            continue
         await_jobs(cluster)
+        if options.only and work.__name__ not in options.only:
+            # The later passes need its result.
+            for table in ["calm", "disturbed"]:
+                work(cluster, table)
+            continue
         counter = ReadCounter(cluster)
         work(cluster, "calm")
         await_jobs(cluster)
@@ -121,6 +125,8 @@ def interrupt_every_pass(cluster, options):
         await_jobs(cluster)
         ratio = counter.rows() / undisturbed_rows
         report(f"{work.__name__}: read {ratio:.2f} times the {undisturbed_rows} rows of an undisturbed run")
-        assert ratio <= READ_RATIO_MAX
+        if ratio > READ_RATIO_MAX:
+            wasteful.append(work.__name__)
         sums = [cluster.sql(f"SELECT COUNT(*), SUM(CRC32(ref)) FROM big.{table}") for table in ["calm", "disturbed"]]
         assert sums[0] == sums[1], sums
+    assert not wasteful, f"these have read more than {READ_RATIO_MAX} times the rows: {wasteful}"
