@@ -99,6 +99,7 @@ fn job_commands_take_no_wait_and_global_options_are_listed_apart() {
         "index rebuild",
         "instance add",
         "instance rebuild",
+        "instance verify",
         "job cancel",
         "proxy drain",
         "reshard cancel",
