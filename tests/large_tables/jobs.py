@@ -26,7 +26,7 @@ def await_jobs(cluster):
     while unfinished := [job for job in cluster.ctl("job", "list") if job["state"] != "completed"]:
         assert all(job["state"] == "running" for job in unfinished), unfinished
         # An ALTER that adds a global index keeps its rollback window open for a while.
-        if len(unfinished) == 1 and "rollback window is open" in unfinished[0]["progress"]:
+        if all("rollback window is open" in job["progress"] for job in unfinished):
             cluster.try_ctl("reshard", "finish", unfinished[0]["job"], "--yes")
         time.sleep(0.5)
     while any((instance["lag_ms"] or 0) > 2_000 for instance in cluster.ctl("instance", "list")):
