@@ -6,7 +6,7 @@ mod comparison;
 mod server_pair;
 
 use crate::topology::Topology;
-use bulk::{BulkEngine, BulkPart, BulkPass, ClusterShards, PartId};
+use bulk::{BulkEngine, BulkPart, BulkPass, ClusterShards, PartId, PartSize};
 use catalog::replication::{VerificationCommand, VerificationJob, VerificationOutcome};
 use catalog::{Change, Command, JobLease, Table};
 use comparison::{ComparisonError, TableComparison};
@@ -128,7 +128,7 @@ async fn compare(
         id: PartId::of(BulkPass::ReplicaComparison, table.id),
         shard,
         job: Some(job.lease.id),
-        sized_like: Some(table.name.clone()),
+        size: PartSize::LikeTable(table.name.clone()),
     };
     let tables = Vec::from_iter(tables);
     for table in &tables {

@@ -10,10 +10,10 @@ pub(crate) use pass::VerifyPass;
 
 use crate::ReshardError;
 use crate::backfill::collisions;
-use crate::backfill::copy_stream::SharedState;
+use crate::backfill::copy_stream::{SharedState, pause_streams};
 use crate::backfill::row_diff::{MISMATCHES_MAX, Mismatch, recheck};
 use crate::server::connections::{Role, ShardConns};
-use bulk::{BulkPart, BulkPass, PartId, clear_checkpoints};
+use bulk::{BulkPart, BulkPass, PartId, PartSize, clear_checkpoints};
 use catalog::ShardId;
 use chunks::{ListedCopy, TableComparison};
 use pass::recheck_pauses;
@@ -70,9 +70,8 @@ impl VerifyPass {
     /// Returns the rows that still differ at the end, possibly because they change constantly.
     pub(crate) async fn run(self, from: VerifyFrom) -> Result<BTreeSet<Mismatch>, ReshardError> {
         let mut verifier = Verifier::new(self.shared.clone());
-        if let Some(store) = self.store().filter(|_| from == VerifyFrom::Start) {
-            let conn = verifier.conns.on(store).await?;
-            clear_checkpoints(conn, self.shared.checkpoint.job, BulkPass::Verification).await?;
+        if from == VerifyFrom::Start {
+            self.discard_checkpoints(&mut verifier.conns).await?;
         }
         let connect = |shard| ShardConns::new(self.shared.servers.clone(), Role::Compare(shard));
         let mut conns =
@@ -98,6 +97,23 @@ impl VerifyPass {
         self.settle(&mut verifier, &mut mismatches, 0).await?;
         collisions::check(&self.shared, &self.streams, &mismatches).await?;
         Ok(mismatches)
+    }
+
+    /// Deletes the checkpoints of earlier verifications, and then the markers that invalidate them.
+    async fn discard_checkpoints(&self, conns: &mut ShardConns) -> Result<(), ReshardError> {
+        let Some(store) = self.store() else {
+            return Ok(());
+        };
+        let checkpoint = self.shared.checkpoint;
+        let conn = conns.on(store).await?;
+        clear_checkpoints(conn, checkpoint.job, BulkPass::Verification).await?;
+        // A stream could be between its marker and its write.
+        let _paused = pause_streams(&self.streams).await;
+        for source in self.streams.keys() {
+            let store = self.shared.checkpoint_source(*source).store;
+            checkpoint.unmark_collision(conns.on(store).await?).await?;
+        }
+        Ok(())
     }
 
     /// Compares one table: each shard by itself if that is possible, and else all of them together.
@@ -129,7 +145,7 @@ impl VerifyPass {
                 },
                 shard: *shard,
                 job: self.store().map(|_| self.shared.checkpoint.job),
-                sized_like: None,
+                size: PartSize::Unknown,
             };
             parts.push((
                 part,

@@ -14,12 +14,14 @@ KILLS = 5
 READ_RATIO_MAX = 1.3
 # The throttle holds a pass once a replica lags by 10 s.
 LAG_S = 15
-COLUMNS = "(account BIGINT, id BIGINT, amount INT NOT NULL, ref CHAR(32), note VARCHAR(200), PRIMARY KEY (account, id))"
+COLUMNS = """(account BIGINT, id BIGINT, amount INT NOT NULL, ref CHAR(32), note VARCHAR(200),
+    PRIMARY KEY (account, id), UNIQUE KEY (ref))"""
 RULE = """RANGE (account) (PARTITION a VALUES LESS THAN (1000000000) ON s1,
-    PARTITION b VALUES LESS THAN (2000000000) ON s2)"""
+    PARTITION b VALUES LESS THAN (2000000000) ON s2) TRUST UNIQUE (ref)"""
 
 
 def table_import(cluster, table):
+    """Checks the placement of the rows, and then verifies the unique key as `index verify` does."""
     cluster.try_ctl("table", "import", f"big.{table}", RULE)
 
 

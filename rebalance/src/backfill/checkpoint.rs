@@ -21,6 +21,8 @@ use std::collections::BTreeSet;
 const LOG: TableId = TableId(0);
 /// The pseudo table id of the marker that a shard commits with its part of a row move.
 const ROWS_MOVED: TableId = TableId(u64::MAX);
+/// The pseudo table id of the marker that a copied row may have displaced a verified one.
+const COLLISION: TableId = TableId((1 << 62) + 1);
 /// Separates the parts of a binlog checkpoint.
 const SEPARATOR: &str = "\n";
 /// A longer list of mismatches is not stored.
@@ -114,6 +116,14 @@ impl Checkpoint {
         Ok(())
     }
 
+    async fn delete(self, conn: &mut ServerConn, table: TableId) -> Result<(), ReshardError> {
+        let job = self.job.0;
+        let id = table.0;
+        let sql =
+            format!("DELETE FROM shardwright_sys.reshard WHERE job = {job} AND table_id = {id}");
+        Ok(conn.run(&sql).await.map(drop)?)
+    }
+
     /// Returns the point before which every change is copied, and true if the shadow tables need a repair
     /// because a shard has had another primary. Returns `None` if this server cannot resume.
     pub(crate) async fn resume_point(
@@ -194,6 +204,19 @@ impl Checkpoint {
             .await
     }
 
+    /// Records that the checkpoints of the verification cannot be trusted.
+    pub(crate) async fn mark_collision(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
+        self.write(conn, COLLISION, "", 0).await
+    }
+
+    pub(crate) async fn unmark_collision(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
+        self.delete(conn, COLLISION).await
+    }
+
+    pub(crate) async fn has_collision(self, conn: &mut ServerConn) -> Result<bool, ReshardError> {
+        Ok(self.read(conn, COLLISION).await?.is_some())
+    }
+
     /// Marks the shard as having done its part of a row move in this direction, and no longer in the other.
     pub(crate) async fn mark_rows_moved(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
         self.unmark_rows_moved(conn).await?;
@@ -202,11 +225,7 @@ impl Checkpoint {
 
     /// Deletes the job's row move marker.
     pub(crate) async fn unmark_rows_moved(self, conn: &mut ServerConn) -> Result<(), ReshardError> {
-        let job = self.job.0;
-        let id = ROWS_MOVED.0;
-        let sql =
-            format!("DELETE FROM shardwright_sys.reshard WHERE job = {job} AND table_id = {id}");
-        Ok(conn.run(&sql).await.map(drop)?)
+        self.delete(conn, ROWS_MOVED).await
     }
 
     /// True if the shard has the marker of this direction. Waits for a transaction that is writing it.

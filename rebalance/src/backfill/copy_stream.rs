@@ -24,6 +24,7 @@ use crate::model::cascade_chain::has_chains;
 use crate::model::changed_rows::ChangedRows;
 use crate::model::moving_table::MovingTable;
 use crate::model::row_placement::RowPlacer;
+use crate::model::table_names::Layout;
 use crate::server::connections::{Role, Servers, ShardConns};
 use crate::server::primaries::Primaries;
 use bulk::BulkEngine;
@@ -51,6 +52,24 @@ enum Read {
     Snapshot,
     /// After the transactions that have changed them.
     Locking,
+}
+
+/// How rows are written to a shadow table.
+#[derive(Clone, Copy)]
+enum Write {
+    /// A row displaces those that it collides with.
+    Replace,
+    /// A collision is an error.
+    Insert,
+}
+
+impl Write {
+    fn verb(self) -> &'static str {
+        match self {
+            Self::Replace => "REPLACE",
+            Self::Insert => "INSERT",
+        }
+    }
 }
 
 /// State shared by the copy streams of a job.
@@ -88,7 +107,9 @@ impl SharedState {
         primaries: Primaries,
         tables: Rc<Vec<MovingTable>>,
     ) -> Self {
-        let may_differ = |t: &MovingTable| t.cross_engine.is_some() || t.may_collide();
+        let is_rollback = checkpoint.serving == Layout::New;
+        let may_differ =
+            |t: &MovingTable| t.cross_engine.is_some() || is_rollback && t.may_collide();
         let has_chains = has_chains(&tables);
         let shares_rows = has_chains && tables.iter().any(|table| table.can_relocate);
         Self {
@@ -199,8 +220,6 @@ pub(crate) struct CopyStream {
     writers: ShardConns,
     checkpointed_at: Instant,
     checkpointed: ResumePoint,
-    /// `REPLACE`, or `INSERT` to make a collision an error.
-    verb: &'static str,
 }
 
 impl CopyStream {
@@ -213,7 +232,6 @@ impl CopyStream {
             writers: ShardConns::new(shared.servers.clone(), write),
             checkpointed_at: Instant::now(),
             checkpointed: ResumePoint::default(),
-            verb: "REPLACE",
             shared,
         }
     }
@@ -241,6 +259,9 @@ impl CopyStream {
             stream.state.mismatches.replace(mismatches);
         } else {
             stream.state.has_lost_mismatches.set(true);
+            shared.needs_verification.set(true);
+        }
+        if shared.checkpoint.has_collision(conn).await? {
             shared.needs_verification.set(true);
         }
         let mut is_backfilled = true;
@@ -436,7 +457,7 @@ impl CopyStream {
             vec![self.source]
         };
         let referenced = self.referenced_values(table, &rows).await?;
-        self.replace_rows(table, &sources, &rows).await?;
+        self.update_rows(table, &sources, &rows).await?;
         // Before that, the full verification is still to come.
         if self.state.is_backfilled() {
             let serving = shared.serving(table);

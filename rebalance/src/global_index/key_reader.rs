@@ -2,7 +2,7 @@
 
 use super::error::IndexError;
 use bulk::primary_key::PrimaryKey;
-use bulk::{BulkPart, ChunkSize, KeyBound, PartId, ProcessedChunk, TableScan};
+use bulk::{BulkPart, ChunkSize, KeyBound, PartId, PartSize, ProcessedChunk, TableScan};
 use catalog::global_index::{OWNER_COLUMN, ValueClass, entry_column};
 use catalog::{Capability, JobId, Placement, ShardId};
 use errors::number::ER_NO_SUCH_TABLE;
@@ -172,7 +172,7 @@ impl KeyReader {
             id,
             shard,
             job,
-            sized_like: Some(self.keys.table.name.clone()),
+            size: PartSize::LikeTable(self.keys.table.name.clone()),
         }
     }
 

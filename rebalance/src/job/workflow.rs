@@ -491,13 +491,12 @@ impl<'c> Workflow<'c> {
         let is_unsure =
             |t: &MovingTable| t.may_collide() || is_rollback && t.cross_engine.is_some();
         let has_broken_chain = self.shared.has_chains && self.shared.open_batches.get() > 0;
-        if !has_broken_chain && !self.plan.tables.iter().any(is_unsure) {
-            // Interrupted writes are repeated, and the server repeats its warnings.
-            again
-                .shared
-                .needs_verification
-                .set(self.shared.needs_verification.get());
-        }
+        // Interrupted writes are repeated, and the server repeats its warnings, but not its collisions.
+        let may_have_missed = has_broken_chain || self.plan.tables.iter().any(is_unsure);
+        let needs_verification = &again.shared.needs_verification;
+        needs_verification.set(
+            self.shared.needs_verification.get() || may_have_missed && needs_verification.get(),
+        );
         // The tables were verified before the attempt, and still are unless the backfill restarts.
         let is_backfilled = again.streams.values().all(|s| s.is_backfilled());
         *self = if is_backfilled {

@@ -1,8 +1,8 @@
 //! Deletes the rows that satisfy a condition, one chunk per transaction.
 
 use crate::primary_key::PrimaryKey;
-use crate::{ChunkSize, KeyBound, ProcessedChunk, TableScan};
-use catalog::Table;
+use crate::{ChunkSize, KeyBound, PartSize, ProcessedChunk, TableScan};
+use catalog::{Capability, Table};
 use schema::partition::rows::is_sharding_key_indexed;
 use shard::{ServerConn, ShardError};
 
@@ -42,6 +42,15 @@ impl ChunkedDelete {
     /// True if chunks end at keys. Otherwise the deleted rows are their own checkpoint.
     pub fn needs_checkpoints(&self) -> bool {
         self.scan.is_some()
+    }
+
+    /// Estimates the rows that are left. Only an index can tell.
+    pub async fn size(&self, conn: &mut ServerConn) -> Result<PartSize, ShardError> {
+        if self.scan.is_some() || !conn.has(Capability::SystemTables) {
+            return Ok(PartSize::Unknown);
+        }
+        let rows = format!("{} WHERE {}", self.table, self.condition);
+        Ok(PartSize::Rows(conn.explained_rows(&rows).await?))
     }
 
     /// Deletes the chunk after `low`, once the transactions that have changed its rows have ended.

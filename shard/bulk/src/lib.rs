@@ -22,7 +22,7 @@ pub use checkpoint::{clear_checkpoints, commit_probe, is_complete};
 pub use chunk_size::ChunkSize;
 pub use delete::ChunkedDelete;
 pub use engine::BulkEngine;
-pub use part::{BulkPart, BulkPass, PartId};
+pub use part::{BulkPart, BulkPass, PartId, PartSize};
 pub use scan::{KeyBound, TableScan, large_column_bytes};
 pub use shards::ClusterShards;
 pub use throttle::pause_reason;

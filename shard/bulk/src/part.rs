@@ -69,6 +69,17 @@ pub struct BulkPart {
     pub shard: ShardId,
     /// The job under which checkpoints are stored. Without one, the part cannot be resumed.
     pub job: Option<JobId>,
-    /// The table whose size on the shard is that of the part, if there is one.
-    pub sized_like: Option<TableName>,
+    /// How many rows it has.
+    pub size: PartSize,
+}
+
+/// The size of a part, for the time left.
+#[derive(Debug, Clone)]
+pub enum PartSize {
+    /// The engine does not estimate it.
+    Unknown,
+    /// That of this table on the shard.
+    LikeTable(TableName),
+    /// About this many rows.
+    Rows(u64),
 }

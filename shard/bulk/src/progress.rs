@@ -1,6 +1,6 @@
 //! Counts the rows of the parts, and describes the current pass with its time left.
 
-use crate::{BulkPart, BulkPass, ClusterShards, PartId};
+use crate::{BulkPart, BulkPass, ClusterShards, PartId, PartSize};
 use catalog::{ShardId, TableId, TableName};
 use stats::formatting::{count, span};
 use std::cell::{Cell, RefCell};
@@ -39,10 +39,15 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn add_part(&self, part: &BulkPart) {
+        let (total, sized_like) = match &part.size {
+            PartSize::Unknown => (None, None),
+            PartSize::LikeTable(table) => (None, Some(table.clone())),
+            PartSize::Rows(rows) => (Some(*rows), None),
+        };
         let progress = PartProgress {
             rows: 0,
-            total: None,
-            sized_like: part.sized_like.clone(),
+            total,
+            sized_like,
         };
         self.parts.borrow_mut().insert(PartKey::of(part), progress);
         self.pass.set(Some(part.id.pass));

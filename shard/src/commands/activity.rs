@@ -208,8 +208,14 @@ impl ServerConn {
             return Ok(size.get(2).and_then(|rows| rows.parse().ok()).unwrap_or(0));
         }
         // information_schema caches its estimate for a day on MySQL.
+        self.explained_rows(&table.quoted()).await
+    }
+
+    /// Returns the optimizer's estimate of the rows that it reads for `from`: a quoted table name, with any
+    /// WHERE clause.
+    pub async fn explained_rows(&mut self, from: &str) -> Result<u64, ShardError> {
         let rows = self
-            .named_rows(&format!("EXPLAIN SELECT * FROM {}", table.quoted()))
+            .named_rows(&format!("EXPLAIN SELECT * FROM {from}"))
             .await?;
         Ok(rows
             .first()

@@ -12,76 +12,83 @@ async fn number(conn: &mut Conn, sql: &str) -> u64 {
     conn.query_first(sql).await.unwrap().unwrap()
 }
 
+/// A job that moves 66,000 rows to s1, in a table whose ranges alternate and whose rows can collide.
+struct SlowJob {
+    cluster: Cluster,
+    s1: Conn,
+    id: String,
+    shadow: String,
+}
+
+impl SlowJob {
+    /// Returns once each source has copied its first chunk.
+    async fn start(name: &str) -> Self {
+        let cluster = Cluster::start(name, 2, &[]);
+        let table = "CREATE TABLE m.t (id INT PRIMARY KEY, v INT, UNIQUE KEY (v)) SHARD BY RANGE (id) (\
+                     PARTITION a VALUES LESS THAN (10) ON s1, PARTITION b VALUES LESS THAN (60010) ON s2, \
+                     PARTITION c VALUES LESS THAN (MAXVALUE) ON s1) TRUST UNIQUE (v)";
+        let mut client = connect(cluster.port).await;
+        run(&mut client, &["CREATE DATABASE m", table]).await;
+        let mut s1 = connect(cluster.shard_port).await;
+        let mut s2 = connect(servers_of(&cluster, 2)[1].port).await;
+        let fill = |ids| format!("INSERT INTO m.t SELECT seq, seq FROM m.seq_{ids}");
+        run(&mut s1, &[&fill("60010_to_66009")]).await;
+        run(&mut s2, &[&fill("10_to_60009")]).await;
+        let slowly = ["reshard", "start", "--no-wait", "--rows-per-second", "1"];
+        let rule = ["--rule", "m.t", "HASH (id) ON (s1) TRUST UNIQUE (v)"];
+        ctl_ok(&cluster, &[&slowly[..], &rule].concat());
+        wait(&cluster, "the first chunks", |jobs| {
+            jobs[0]["tables"][0]["copied"] == 10_000
+        });
+        let shadows = s1.query_first("SHOW TABLES FROM shardwright_move");
+        let shadow: String = shadows.await.unwrap().unwrap();
+        Self {
+            id: jobs(&cluster)[0]["job"].to_string(),
+            shadow: format!("shardwright_move.{shadow}"),
+            cluster,
+            s1,
+        }
+    }
+
+    /// Lets the job run until half of the rows are verified. Logs the verification's checkpoints.
+    async fn verify_half(&mut self) {
+        let log = "CREATE TABLE shardwright_move.saved (verified INT)";
+        let record = "CREATE TRIGGER shardwright_sys.record AFTER INSERT ON shardwright_sys.reshard \
+                      FOR EACH ROW INSERT INTO shardwright_move.saved SELECT NEW.copied_rows FROM DUAL \
+                      WHERE NEW.table_id >> 56 = 1 AND (NEW.copied_rows < 30000 OR GET_LOCK('hold', 600))";
+        run(&mut self.s1, &[log, record, "DO GET_LOCK('hold', 0)"]).await;
+        let unlimited = ["reshard", "set", &self.id, "--rows-per-second", "0"];
+        ctl_ok(&self.cluster, &unlimited);
+        let held = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
+        eventually("half of the rows are verified", async || {
+            number(&mut self.s1, held).await > 0
+        })
+        .await;
+    }
+
+    /// Kills the proxy, and expects that the next one refuses the cutover because of the row 77.
+    async fn expect_difference_after_restart(mut self) -> Cluster {
+        let cluster = self.cluster.kill_and_start(2);
+        // The restart may have ended the session that holds the lock.
+        let _ = self.s1.query_drop("DO RELEASE_LOCK('hold')").await;
+        ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &self.id]);
+        wait(&cluster, "the difference blocks the cutover", |jobs| {
+            assert_ne!(jobs[0]["phase"], "cut_over");
+            jobs[0]["last_error"]
+                .as_str()
+                .is_some_and(|error| error.contains("`id` = 77"))
+        });
+        cluster
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn verification_resumes_in_bounded_chunks_and_remembers_a_difference() {
-    let cluster = Cluster::start("bulk-verify", 2, &[]);
-    let table = "CREATE TABLE m.t (id INT PRIMARY KEY, v INT) SHARD BY RANGE (id) (\
-                 PARTITION a VALUES LESS THAN (10) ON s1, PARTITION b VALUES LESS THAN (60010) ON s2, \
-                 PARTITION c VALUES LESS THAN (MAXVALUE) ON s1)";
-    run(
-        &mut connect(cluster.port).await,
-        &["CREATE DATABASE m", table],
-    )
-    .await;
-    let mut s1 = connect(cluster.shard_port).await;
-    let mut s2 = connect(servers_of(&cluster, 2)[1].port).await;
-    run(
-        &mut s1,
-        &["INSERT INTO m.t SELECT seq, 0 FROM m.seq_60010_to_66009"],
-    )
-    .await;
-    run(
-        &mut s2,
-        &["INSERT INTO m.t SELECT seq, 0 FROM m.seq_10_to_60009"],
-    )
-    .await;
-    let slowly = [
-        "reshard",
-        "start",
-        "--no-wait",
-        "--rows-per-second",
-        "1",
-        "--rule",
-        "m.t",
-        "HASH (id) ON (s1)",
-    ];
-    ctl_ok(&cluster, &slowly);
-    wait(&cluster, "the first chunks", |jobs| {
-        jobs[0]["tables"][0]["copied"] == 10_000
-    });
-    let shadow: Option<String> = s1
-        .query_first("SHOW TABLES FROM shardwright_move")
-        .await
-        .unwrap();
-    let damage = format!(
-        "UPDATE shardwright_move.{} SET v = 1 WHERE id = 77",
-        shadow.unwrap()
-    );
-    let record = "CREATE TRIGGER shardwright_sys.record AFTER INSERT ON shardwright_sys.reshard FOR EACH ROW \
-                  INSERT INTO shardwright_move.saved SELECT NEW.copied_rows FROM DUAL \
-                  WHERE NEW.table_id >> 56 = 1 AND (NEW.copied_rows < 30000 OR GET_LOCK('hold', 600))";
-    let log = "CREATE TABLE shardwright_move.saved (verified INT)";
-    run(&mut s1, &[&damage, log, record, "DO GET_LOCK('hold', 0)"]).await;
-    let job = jobs(&cluster)[0]["job"].to_string();
-    ctl_ok(
-        &cluster,
-        &["reshard", "set", &job, "--rows-per-second", "0"],
-    );
-    let held = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
-    eventually("half of the rows are verified", async || {
-        number(&mut s1, held).await > 0
-    })
-    .await;
-    let cluster = cluster.kill_and_start(2);
-    // The restart may have ended the session that holds the lock.
-    let _ = s1.query_drop("DO RELEASE_LOCK('hold')").await;
-    ctl_ok(&cluster, &["reshard", "cutover", "--no-wait", &job]);
-    wait(&cluster, "the difference blocks the cutover", |jobs| {
-        assert_ne!(jobs[0]["phase"], "cut_over");
-        jobs[0]["last_error"]
-            .as_str()
-            .is_some_and(|error| error.contains("`id` = 77"))
-    });
+    let mut job = SlowJob::start("bulk-verify").await;
+    let damage = format!("UPDATE {} SET v = 1 WHERE id = 77", job.shadow);
+    run(&mut job.s1, &[&damage]).await;
+    job.verify_half().await;
+    let cluster = job.expect_difference_after_restart().await;
     let mut s1 = connect(cluster.shard_port).await;
     let saved: Vec<u64> = s1
         .query("SELECT verified FROM shardwright_move.saved")
@@ -94,6 +101,20 @@ async fn verification_resumes_in_bounded_chunks_and_remembers_a_difference() {
         "the verification has started again: {saved:?}"
     );
     cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn verification_starts_again_if_a_verified_row_was_displaced_before_a_restart() {
+    let mut job = SlowJob::start("bulk-collision").await;
+    job.verify_half().await;
+    let duplicate = "UPDATE m.t SET v = 77 WHERE id = 66000";
+    run(&mut connect(job.cluster.port).await, &[duplicate]).await;
+    let displaced = format!("SELECT COUNT(*) FROM {} WHERE id = 77", job.shadow);
+    eventually("the duplicate displaces a row", async || {
+        number(&mut job.s1, &displaced).await == 0
+    })
+    .await;
+    job.expect_difference_after_restart().await.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

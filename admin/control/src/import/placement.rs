@@ -7,7 +7,7 @@ use crate::Cluster;
 use bulk::primary_key::PrimaryKey;
 use bulk::{
     BulkEngine, BulkPart, BulkPass, ChunkRecovery, ChunkSize, ChunkWorker, ClusterShards, KeyBound,
-    PartId, ProcessedChunk, TableScan,
+    PartId, PartSize, ProcessedChunk, TableScan,
 };
 use catalog::{Catalog, JobId, ShardId, Sharding, Table, TableName};
 use shard::ServerConn;
@@ -41,7 +41,7 @@ pub(super) async fn check_placement(
                 id: PartId::of(BulkPass::PlacementCheck, table.id),
                 shard: *shard,
                 job,
-                sized_like: Some(table.name.clone()),
+                size: PartSize::LikeTable(table.name.clone()),
             };
             let check = PlacementCheck {
                 servers: &servers,

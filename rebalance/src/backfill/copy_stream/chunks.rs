@@ -1,13 +1,14 @@
 //! The backfill of a copy stream, as a pass of the bulk engine. Catch-up runs between its chunks, and is
 //! never throttled.
 
-use super::{CopyStream, Read, SharedState};
+use super::{CopyStream, Read, SharedState, Write};
 use crate::ReshardError;
 use crate::backfill::commit_wait;
 use crate::model::moving_table::MovingTable;
 use crate::model::table_names::Layout;
 use bulk::{
-    BulkPart, BulkPass, ChunkRecovery, ChunkSize, ChunkWorker, KeyBound, PartId, ProcessedChunk,
+    BulkPart, BulkPass, ChunkRecovery, ChunkSize, ChunkWorker, KeyBound, PartId, PartSize,
+    ProcessedChunk,
 };
 use catalog::{Capability, ShardId};
 use shard::ServerConn;
@@ -23,7 +24,7 @@ impl SharedState {
             id: PartId::of(BulkPass::Backfill, table.id),
             shard: source,
             job: Some(self.checkpoint.job),
-            sized_like: None,
+            size: PartSize::Unknown,
         };
         let tables = self.tables.iter().filter(is_copied);
         tables.map(|table| (table, part(table))).collect()
@@ -80,7 +81,7 @@ impl ChunkWorker for TableBackfill<'_> {
         }
         let rows = self
             .stream
-            .copy_from(table, source, &chunk, Read::Snapshot)
+            .copy_from(table, source, &chunk, Read::Snapshot, Write::Replace)
             .await?;
         Ok(ProcessedChunk { end, rows })
     }

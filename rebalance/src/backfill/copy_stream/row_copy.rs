@@ -1,11 +1,12 @@
 //! Copies the rows that match a condition from the serving table to the shadow tables.
 
-use super::{CHANGED_MAX, CopyStream, Read, SharedState, StreamStates, pause_streams};
+use super::{CHANGED_MAX, CopyStream, Read, SharedState, StreamStates, Write, pause_streams};
 use crate::ReshardError;
 use crate::backfill::batch_writer;
 use crate::backfill::conversion::SourceRows;
 use crate::backfill::row_diff::Mismatch;
 use crate::model::moving_table::MovingTable;
+use crate::model::table_names::Layout;
 use crate::server::connections::Role;
 use catalog::ShardId;
 use shard::{RowStream, ServerConn};
@@ -22,7 +23,7 @@ impl CopyStream {
         streams: &StreamStates,
         mismatches: &BTreeSet<Mismatch>,
     ) -> Result<(), ReshardError> {
-        Self::copy_again(shared, streams, mismatches, "REPLACE").await
+        Self::copy_again(shared, streams, mismatches, Write::Replace).await
     }
 
     /// Like [`Self::repair`] for one row, but fails if the row collides with another.
@@ -31,38 +32,71 @@ impl CopyStream {
         streams: &StreamStates,
         mismatch: &Mismatch,
     ) -> Result<(), ReshardError> {
-        Self::copy_again(shared, streams, &[mismatch.clone()].into(), "INSERT").await
+        Self::copy_again(shared, streams, &[mismatch.clone()].into(), Write::Insert).await
     }
 
     async fn copy_again(
         shared: &Rc<SharedState>,
         streams: &StreamStates,
         mismatches: &BTreeSet<Mismatch>,
-        verb: &'static str,
+        write: Write,
     ) -> Result<(), ReshardError> {
         let (Some(source), false) = (streams.keys().next(), mismatches.is_empty()) else {
             return Ok(());
         };
         let mut stream = Self::new(*source, shared.clone(), Role::RepairRead, Role::RepairWrite);
-        stream.verb = verb;
         let _paused = pause_streams(streams).await;
         for (n, table) in shared.tables.iter().enumerate() {
             let rows = mismatches.iter().filter(|m| m.0 == n);
             let rows: Vec<&str> = rows.map(|m| &*m.1).collect();
             for some in rows.chunks(CHANGED_MAX) {
                 let rows = some.join(" OR ");
-                stream.replace_rows(table, &table.sources, &rows).await?;
+                stream
+                    .replace_rows(table, &table.sources, &rows, write)
+                    .await?;
             }
         }
         Ok(())
     }
 
-    /// Replaces the shadow rows that match the condition `rows` with those of `sources`.
-    pub(super) async fn replace_rows(
+    /// Like [`Self::replace_rows`], but stores a marker before a row displaces one that may be verified
+    /// already. A driver that repeats the change later would see no collision.
+    pub(super) async fn update_rows(
         &mut self,
         table: &MovingTable,
         sources: &[ShardId],
         rows: &str,
+    ) -> Result<(), ReshardError> {
+        let checkpoint = self.shared.checkpoint;
+        let may_resume_verification = checkpoint.serving == Layout::Old
+            && self.state.is_backfilled()
+            && table.cross_engine.is_none();
+        if may_resume_verification && table.may_collide() {
+            match self.replace_rows(table, sources, rows, Write::Insert).await {
+                Err(error) if error.data_error.is_some() => self.clear_connections(),
+                done => return done,
+            }
+            let store = self.shared.checkpoint_source(self.source).store;
+            let conn = self.readers.on(store).await?;
+            checkpoint.mark_collision(conn).await?;
+        }
+        self.replace_rows(table, sources, rows, Write::Replace)
+            .await
+    }
+
+    /// After an error in copying, the connections still have unread rows and responses.
+    fn clear_connections(&mut self) {
+        self.readers.clear();
+        self.writers.clear();
+    }
+
+    /// Replaces the shadow rows that match the condition `rows` with those of `sources`.
+    async fn replace_rows(
+        &mut self,
+        table: &MovingTable,
+        sources: &[ShardId],
+        rows: &str,
+        write: Write,
     ) -> Result<(), ReshardError> {
         // Delete all of them instead of finding out which were deleted or moved; the rest are inserted again.
         for target in if table.is_local() {
@@ -76,7 +110,8 @@ impl CopyStream {
         }
         let rows = &table.copied_rows(rows);
         for source in sources {
-            self.copy_from(table, *source, rows, Read::Locking).await?;
+            self.copy_from(table, *source, rows, Read::Locking, write)
+                .await?;
         }
         Ok(())
     }
@@ -89,9 +124,10 @@ impl CopyStream {
         source: ShardId,
         condition: &str,
         read: Read,
+        write: Write,
     ) -> Result<u64, ReshardError> {
         for _ in 0..TRIES {
-            match self.try_copy(table, source, condition, read).await {
+            match self.try_copy(table, source, condition, read, write).await {
                 Ok(Some(count)) => return Ok(count),
                 Ok(None) => {
                     let conn = self.readers.on(source).await?;
@@ -107,9 +143,7 @@ impl CopyStream {
                         // The affected-row counts of some batches are lost.
                         self.shared.needs_verification.set(true);
                     }
-                    // The connections still have unread rows and responses.
-                    self.readers.clear();
-                    self.writers.clear();
+                    self.clear_connections();
                 }
                 Err(e) => return Err(e),
             }
@@ -127,6 +161,7 @@ impl CopyStream {
         source: ShardId,
         condition: &str,
         read: Read,
+        write: Write,
     ) -> Result<Option<u64>, ReshardError> {
         let shared = &self.shared;
         let serving = &self.shared.serving(table);
@@ -145,7 +180,7 @@ impl CopyStream {
                     rows.wait_for_commits(conn).await?;
                 }
                 if conversion.is_local {
-                    let (count, has_replaced) = rows.write_locally(conn, self.verb).await?;
+                    let (count, has_replaced) = rows.write_locally(conn, write.verb()).await?;
                     if has_replaced && conversion.may_collide {
                         shared.needs_verification.set(true);
                     }
@@ -163,7 +198,7 @@ impl CopyStream {
             &shared.needs_verification,
             conn,
             rows,
-            self.verb,
+            write.verb(),
         )
         .await;
         copied.map_err(|e| match table.conversion {

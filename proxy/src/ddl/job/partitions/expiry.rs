@@ -118,7 +118,7 @@ impl DdlExecutor<'_> {
             id: PartId::of(BulkPass::PartitionExpiry, rows.table.id),
             shard: rows.shard,
             job: expiry.delete.needs_checkpoints().then_some(rows.job),
-            sized_like: None,
+            size: expiry.delete.size(expiry.conn).await?,
         };
         for passes in 1.. {
             match engine.run_part(&part, &mut expiry).await {
