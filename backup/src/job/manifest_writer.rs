@@ -12,6 +12,8 @@ pub(super) const BACKUP: &str = "backup-";
 pub(super) const ARCHIVE: &str = "archive-";
 /// The uncompressed size at which a file is complete. It bounds the memory per connection.
 const FILE_BYTES: usize = 8 << 20;
+/// Leaves room for the statement that completes a file. Buffers that grow would fragment the heap.
+const BUFFER_BYTES: usize = FILE_BYTES + (2 << 20);
 
 /// The directory of a manifest.
 pub(super) struct FileWriter<'r> {
@@ -68,29 +70,26 @@ impl<'w> ChunkWriter<'w> {
 
     /// Ends the current file if it is large enough.
     pub(super) async fn split(&mut self) -> Result<(), BackupError> {
-        self.write_above(FILE_BYTES).await
+        if self.buffer.len() > FILE_BYTES {
+            self.flush().await?;
+            self.buffer.reserve_exact(BUFFER_BYTES);
+        }
+        Ok(())
     }
 
     /// Ends the current file, unless it is empty.
     pub(super) async fn flush(&mut self) -> Result<(), BackupError> {
-        self.write_above(0).await
+        if !self.buffer.is_empty() {
+            let content = std::mem::take(&mut self.buffer);
+            let file = self.writer.write(self.stem, self.extension, content);
+            self.files.push(file.await?);
+        }
+        Ok(())
     }
 
     pub(super) async fn finish(mut self) -> Result<Vec<StoredFile>, BackupError> {
         self.flush().await?;
         Ok(self.files)
-    }
-
-    async fn write_above(&mut self, bytes: usize) -> Result<(), BackupError> {
-        if self.buffer.len() > bytes {
-            let content = std::mem::take(&mut self.buffer);
-            self.files.push(
-                self.writer
-                    .write(self.stem, self.extension, content)
-                    .await?,
-            );
-        }
-        Ok(())
     }
 }
 

@@ -11,7 +11,6 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, NONCE_LEN, Nonce, RandomizedNonceKey};
 use aws_lc_rs::digest::{SHA256, digest};
 use aws_lc_rs::hmac::{self, HMAC_SHA256};
 use meta_client::token::{self, TokenError};
-use std::io::Write;
 use std::path::Path;
 
 /// Faster than a server produces rows.
@@ -99,10 +98,9 @@ pub(super) fn sha256(bytes: &[u8]) -> String {
 }
 
 pub(crate) fn compress(content: &[u8]) -> Result<Vec<u8>, BackupError> {
-    let mut encoder = zstd::Encoder::new(Vec::new(), COMPRESSION_LEVEL).map_err(failed)?;
-    encoder.include_checksum(true).map_err(failed)?;
-    encoder.write_all(content).map_err(failed)?;
-    encoder.finish().map_err(failed)
+    let mut compressor = zstd::bulk::Compressor::new(COMPRESSION_LEVEL).map_err(failed)?;
+    compressor.include_checksum(true).map_err(failed)?;
+    compressor.compress(content).map_err(failed)
 }
 
 pub(super) fn encode(
