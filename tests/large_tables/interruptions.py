@@ -14,15 +14,21 @@ KILLS = 5
 READ_RATIO_MAX = 1.3
 # The throttle holds a pass once a replica lags by 10 s.
 LAG_S = 15
+STAGE_S_MAX = 300
 COLUMNS = """(account BIGINT, id BIGINT, amount INT NOT NULL, ref CHAR(32), note VARCHAR(200),
     PRIMARY KEY (account, id), UNIQUE KEY (ref))"""
-RULE = """RANGE (account) (PARTITION a VALUES LESS THAN (1000000000) ON s1,
-    PARTITION b VALUES LESS THAN (2000000000) ON s2) TRUST UNIQUE (ref)"""
+# With equal rules, the tables would form a table group and be resharded together.
+LAST_BOUNDS = {"calm": 2_000_000_000, "disturbed": 2_000_000_001}
+
+
+def rule(table, first_bound=1_000_000_000):
+    return f"""RANGE (account) (PARTITION a VALUES LESS THAN ({first_bound}) ON s1,
+        PARTITION b VALUES LESS THAN ({LAST_BOUNDS[table]}) ON s2) TRUST UNIQUE (ref)"""
 
 
 def table_import(cluster, table):
     """Checks the placement of the rows, and then verifies the unique key as `index verify` does."""
-    cluster.try_ctl("table", "import", f"big.{table}", RULE)
+    cluster.try_ctl("table", "import", f"big.{table}", rule(table))
 
 
 def index_build(cluster, table):
@@ -36,7 +42,7 @@ def index_rebuild(cluster, table):
 
 def resharding(cluster, table):
     """The backfill and its verification."""
-    moved = RULE.replace("(1000000000)", "(1)")
+    moved = rule(table, first_bound=1)
     cluster.try_ctl("reshard", "start", "--rule", f"big.{table}", moved, *AT_ONCE)
 
 
@@ -91,7 +97,9 @@ def hold_by_lag(cluster, counter, seconds):
 
 def disturb(cluster, counter, undisturbed_rows, options):
     for kill in range(1, KILLS + 1):
+        deadline = time.monotonic() + STAGE_S_MAX
         while counter.rows() < undisturbed_rows * kill / (KILLS + 3):
+            assert time.monotonic() < deadline, f"the pass has not advanced to kill {kill}"
             time.sleep(0.01)
         if kill == 2:
             read = hold_by_lag(cluster, counter, options.hold_s)

@@ -1,9 +1,10 @@
 """Runs each job once beside the writers, and checks the rows after it."""
 import shutil
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
-from large_cluster import report
+import pymysql
+from large_cluster import report, wait_for
 
 from large_tables.cluster import run_on
 from large_tables.data import LargeTables
@@ -76,11 +77,19 @@ def backup(cluster, tables):
     shutil.rmtree(cluster.directory / "restored")
 
 
+def try_unlogged(port, statement):
+    """Returns false if the cluster has made the replica read-only again too soon."""
+    with suppress(pymysql.OperationalError):
+        run_on(port, "SET sql_log_bin = 0, GLOBAL read_only = OFF", statement)
+        return True
+    return False
+
+
 def difference(cluster, tables):
     replica, port = list(cluster.instances("replica").items())[1]
     row = tables.rows // 2
     damage = f"UPDATE big.event SET ref = 'damaged' WHERE day = '2026-02-01' AND id = {row}"
-    run_on(port, "SET sql_log_bin = 0 /*!80000 , GLOBAL super_read_only = OFF */", damage)
+    wait_for("a change of the replica", lambda: try_unlogged(port, damage))
     result = cluster.try_ctl("instance", "verify", replica)
     assert result.returncode == 1 and f"(2026-02-01, {row})" in result.stdout + result.stderr, result
     report("verification has found the one changed row")
