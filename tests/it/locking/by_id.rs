@@ -254,5 +254,9 @@ async fn slow_lookup_is_awaited_if_nothing_else_can_run_the_statement() {
         run(&mut blocker, &["DO SLEEP(2)", "UNLOCK TABLES"]),
     );
     assert_eq!(c.affected_rows(), 1);
+    // A lookup that fails reports its own error, not that the statement is unsupported.
+    run(&mut blocker, &["RENAME TABLE d.t TO d.gone"]).await;
+    let (code, text) = error_of(&mut c, "UPDATE IGNORE t SET k = 9, v = 2 WHERE id = 1").await;
+    assert_eq!(code, 1146, "{text}");
     cluster.stop();
 }

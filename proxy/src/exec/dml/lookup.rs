@@ -21,11 +21,11 @@ use errors::number::ER_LOCK_WAIT_TIMEOUT;
 use router::QueryPlan;
 use router::bind::lookup::LookupRoute;
 use router::plan::global_keys::OwnerHint;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Savepoint name; unused, because the statement runs in an implicit transaction.
 const SAVEPOINT: &str = "__shardwright_found";
-/// A slow shard must not turn a statement into an unsupported one.
+/// How long a lookup waits for a locked table if the statement would otherwise be refused.
 const WAIT_WITHOUT_FALLBACK: Duration = Duration::from_secs(30);
 const NOT_FOUND: NoResult = NoResult::Declined("the rows were not found on one shard");
 
@@ -206,36 +206,43 @@ async fn find_shard(
         .entry
         .as_ref()
         .map(|(shard, _)| std::slice::from_ref(shard));
-    if may_starve(
-        &session.worker,
-        &session.branches,
-        entry_shard.unwrap_or(&route.shards),
-    ) {
+    let shards = entry_shard.unwrap_or(&route.shards);
+    let found = if !route.has_fallback {
+        let counting = count_rows_patiently(session, route);
+        session.cancellable(counting).await??
+    } else if may_starve(&session.worker, &session.branches, shards) {
         return Ok(None);
-    }
-    let counted = async {
-        loop {
-            match count_rows(session, route).await {
-                // Side connections wait only a second for a table.
-                Err(ExecError::Server(err))
-                    if err.code == ER_LOCK_WAIT_TIMEOUT && !route.has_fallback => {}
-                counted => return counted,
-            }
-        }
-    };
-    let mut wait = session.worker.shared.pool.probe_wait_ms.millis();
-    if !route.has_fallback {
-        wait = wait.max(WAIT_WITHOUT_FALLBACK);
-    }
-    let counted = tokio::time::timeout(wait, counted);
-    // The statement itself will report any problem with a shard or the table.
-    let Ok(Ok(found)) = session.cancellable(counted).await? else {
-        return Ok(None);
+    } else {
+        let wait = session.worker.shared.pool.probe_wait_ms.millis();
+        let counting = tokio::time::timeout(wait, count_rows(session, route));
+        // The statement itself will report any problem with a shard or the table.
+        let Ok(Ok(found)) = session.cancellable(counting).await? else {
+            return Ok(None);
+        };
+        found
     };
     Ok(match found[..] {
         [(shard, rows)] if rows == route.rows => Some(shard),
         _ => None,
     })
+}
+
+/// Like [`count_rows`], but waits for a locked table longer than the second that side connections do, and
+/// repeats the read once after any other error.
+async fn count_rows_patiently(
+    session: &Session,
+    route: &LookupRoute,
+) -> Result<Vec<(ShardId, usize)>, ExecError> {
+    let deadline = Instant::now() + WAIT_WITHOUT_FALLBACK;
+    let mut has_failed = false;
+    loop {
+        match count_rows(session, route).await {
+            Err(ExecError::Server(err))
+                if err.code == ER_LOCK_WAIT_TIMEOUT && Instant::now() < deadline => {}
+            Err(_) if !has_failed => has_failed = true,
+            counted => return counted,
+        }
+    }
 }
 
 /// Returns the number of matching rows on each shard that has any.
