@@ -86,7 +86,10 @@ UPDATE orders SET id = 3, user_id = 8, total = 50 WHERE id = 3
 UPDATE orders SET user_id = 7, total = 60 WHERE id = 99
 UPDATE orders SET id = 99, user_id = 7, total = 60 WHERE id = 99
 UPDATE orders SET user_id = 8, total = 60 WHERE id = 1 AND saves = 99
+-- A trigger that changes the session matters only to the statements that can fire it
+CREATE TRIGGER notes BEFORE DELETE ON s FOR EACH ROW SET @deleted = OLD.id
 UPDATE IGNORE orders SET user_id = 9, total = 65 WHERE id = 4
+DROP TRIGGER notes
 BEGIN
 UPDATE orders SET user_id = 7, total = total + 1 WHERE id IN (1, 2, 99)
 UPDATE orders SET user_id = 8, total = 70 WHERE total = 50

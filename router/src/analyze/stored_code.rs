@@ -8,7 +8,7 @@ use crate::analyze::table_references::{ReferencedTables, referenced_tables};
 use crate::analyze::unknown_call::{stored_call, unknown_call};
 use crate::parse::statement_flags::{StatementFlags, StoredCalls};
 use crate::parse::tokens::{has_column_list, has_word, is_any_word, is_word};
-use catalog::TableId;
+use catalog::{Catalog, TableId};
 use sql::cursor::is_op_at;
 use sql::ddl::{CreateTable, Ddl};
 use sql::ident::name_of;
@@ -88,9 +88,7 @@ pub(crate) fn may_run(
         },
         _ => return false,
     };
-    let mut tables = names.tables.iter();
-    let triggers = writes && tables.any(|t| !t.definition.triggers.is_empty());
-    triggers && has_harmful_trigger(ctx.catalog)
+    writes && may_fire_harmful_trigger(ctx.catalog, names)
         || views_call(ctx, names)
         || calls == StoredCalls::Unknown
             && unknown_call(text, tokens.get(from..).unwrap_or_default(), ctx.flavor).is_some()
@@ -125,8 +123,32 @@ pub fn opens_tables(text: &[u8], tokens: &[Token]) -> bool {
     tokens.first().is_some_and(changes) && !is_call || has_from(text, tokens)
 }
 
-/// Checks all tables, since a trigger may write to a table that has triggers of its own.
-fn has_harmful_trigger(catalog: &catalog::Catalog) -> bool {
+/// True if a write to the tables may fire a trigger that changes the session, also through other triggers.
+fn may_fire_harmful_trigger(catalog: &Catalog, names: &ReferencedTables) -> bool {
+    let mut open = Vec::from_iter(names.tables.iter());
+    let mut seen = Vec::new();
+    while let Some(table) = open.pop() {
+        if seen.contains(&table.id) {
+            continue;
+        }
+        seen.push(table.id);
+        for trigger in &table.definition.triggers {
+            let Some(analysis) = &trigger.analysis else {
+                // Its tables are unknown.
+                return has_harmful_trigger(catalog);
+            };
+            for statement in &analysis.statements {
+                match catalog.table(&table.name.database, &statement.table) {
+                    Some(other) if !other.is_view() => open.push(other),
+                    _ => return has_harmful_trigger(catalog),
+                }
+            }
+        }
+    }
+    false
+}
+
+fn has_harmful_trigger(catalog: &Catalog) -> bool {
     let mut tables = catalog.tables.values();
     tables.any(|t| t.definition.triggers.iter().any(|t| !t.preserves_session))
 }
