@@ -3,7 +3,8 @@
 //! There is one worker per core, each with its own runtime, listener, pools and plan cache; a
 //! session stays on one worker. `listener` accepts connections, `auth` authenticates them, `session` holds
 //! their state, `command` implements one COM_ command per file, `statement` dispatches on the plan, and
-//! `exec` has one operator per file. `show` implements SHOW statements and `ddl` schema changes.
+//! `exec` has one operator per file. `show` implements SHOW statements,
+//! and `schema_change` hands DDL to the `ddl` crate.
 
 mod activity_sampler;
 mod audited_dml;
@@ -13,7 +14,6 @@ mod cached_plan;
 mod catalog_diff;
 mod command;
 pub mod config;
-mod ddl;
 mod ddl_job_handler;
 mod deadlocks;
 mod epoch_tracker;
@@ -35,6 +35,7 @@ mod reader_accounts;
 mod registry;
 mod resharded_tables;
 mod sampler;
+mod schema_change;
 mod server;
 mod session;
 mod show;

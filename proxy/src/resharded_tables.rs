@@ -71,11 +71,6 @@ impl ReshardState {
     }
 }
 
-/// A name that stands for the unsharded tables that stored code may write. Only its server knows them.
-pub(crate) fn unnamed_tables() -> TableName {
-    TableName::new("", "tables of stored programs")
-}
-
 /// Returns the state of the writes that DDL jobs hold. No claim lets them pass.
 fn held_writes(catalog: &Catalog) -> Vec<(Vec<TableName>, ReshardState)> {
     let state_of = |job: &Job| {
@@ -92,7 +87,7 @@ fn held_writes(catalog: &Catalog) -> Vec<(Vec<TableName>, ReshardState)> {
     };
     // A hold for the sake of a statement in the change stream ends with the stream.
     let applies = |job: &&Job| {
-        catalog.is_streaming() || job.streamed().is_some_and(|s| s.statement.is_none())
+        catalog.is_streaming() || job.plan_state().is_none_or(|state| state.plan.holds_writes)
     };
     let jobs = catalog.jobs.values().filter(applies);
     jobs.filter_map(state_of).collect()

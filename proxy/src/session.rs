@@ -65,7 +65,7 @@ use wire::caps::*;
 use wire::reply::OkPacket;
 use wire::session_state::StateEntry;
 
-pub(crate) use exec_error::{ExecError, ExecResult, err_packet, packet_of, shard_error};
+pub(crate) use exec_error::{ExecError, ExecResult, err_packet, shard_error};
 pub(crate) use outcome::Outcome;
 
 /// The result of a successful login.

@@ -1,6 +1,6 @@
 //! Executes a planned statement: admits it, then dispatches once on its plan.
 //!
-//! Queries and DML go to `exec`, schema changes to `ddl`, and listings to `show`. The submodules handle
+//! Queries and DML go to `exec`, schema changes to `schema_change`, and listings to `show`. The submodules handle
 //! statements that wrap or refer to other statements.
 
 mod dynamic_sql;
@@ -11,6 +11,7 @@ mod kill;
 pub(crate) mod parameter_conversion;
 mod plan_sample;
 mod resolve_transaction;
+mod set_global;
 mod set_statement;
 
 use crate::exec::dispatch::admission::run_admitted;
@@ -18,7 +19,7 @@ use crate::exec::dispatch::statement;
 use crate::exec::transaction::{control, lock_tables, read_lock};
 use crate::exec::{Run, set};
 use crate::session::{ExecResult, Session};
-use crate::{ddl, show};
+use crate::{schema_change, show};
 use router::{Local, Plan};
 use sql::show::{EmptyListing, LocalShow};
 
@@ -53,7 +54,7 @@ async fn dispatch(session: &mut Session, run: Run<'_>) -> ExecResult {
             ))
             .await
         }
-        Plan::Ddl(d) => Box::pin(ddl::dispatch::run(session, &d.ddl, run)).await,
+        Plan::Ddl(d) => Box::pin(schema_change::dispatch::run(session, &d.ddl, run)).await,
     }
 }
 
@@ -74,13 +75,13 @@ async fn local(session: &mut Session, local: &Local, run: Run<'_>) -> ExecResult
     match local {
         Local::Comment => Ok(session.ok(run.more)),
         Local::ReadLock => {
-            let wait = ddl::lock::ddl_lock::wait_timeout(session);
+            let wait = schema_change::context::requester(session).lock_wait_timeout();
             Box::pin(read_lock::lock(session, wait, run)).await
         }
         Local::Flush => flush(session, run).await,
         Local::Transaction(t) => control::run(session, t, run).await,
         Local::Set(list) => set::run(session, list, run).await,
-        Local::SetGlobal(list) => ddl::admin::set_global::run(session, list, run).await,
+        Local::SetGlobal(list) => set_global::run(session, list, run).await,
         Local::SetStatement(at) => set_statement::run(session, *at, run, self::run).await,
         Local::ExplainOnShard(at) => explain::run(session, *at, run).await,
         Local::Use(database) => {
@@ -94,8 +95,8 @@ async fn local(session: &mut Session, local: &Local, run: Run<'_>) -> ExecResult
         Local::VirtualListing(listing) => show::virtual_tables::run(session, listing, run).await,
         Local::LockTables(lock) => lock_tables::lock(session, lock, run).await,
         Local::UnlockTables => lock_tables::unlock(session, run).await,
-        Local::Account(statement) => ddl::admin::account::run(session, statement, run).await,
-        Local::Rule(rule) => ddl::admin::sharding_rule::run(session, rule, run).await,
+        Local::Account(statement) => schema_change::account::run(session, statement, run).await,
+        Local::Rule(rule) => schema_change::sharding_rule::run(session, rule, run).await,
         Local::Prepare(text) => dynamic_sql::prepare(session, text.as_deref(), run).await,
         Local::ExecutePrepared => dynamic_sql::execute_prepared(session, run, self::run).await,
         Local::ExecuteImmediate(text) => {

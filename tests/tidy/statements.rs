@@ -21,7 +21,6 @@ const ALLOWED: &[(&str, &str)] = &[
     ("proxy/src/exec/set/read_back.rs", "SELECT "),
     ("proxy/src/statement/set_statement.rs", "SET SESSION {text}"),
     // Statement names in errors, logs and session lists.
-    ("proxy/src/ddl/table/create.rs", "CREATE TABLE ... SELECT"),
     ("proxy/src", "KILL QUERY did not"),
     ("proxy/src/session/branch.rs", "LOCK TABLES"),
     ("proxy/src/session/branch.rs", "SHOW STATUS"),

@@ -1,6 +1,8 @@
 //! Schema drift detection: finds tables whose definition on a shard differs from the catalog or from the
 //! other shards.
 
+pub(crate) mod whole_definitions;
+
 use crate::Cluster;
 use crate::connection::connect;
 use crate::shard_tables::{ShardTables, holders};
@@ -13,7 +15,7 @@ use peers::SharedPoll;
 use peers::call::PollTask;
 use schema::difference;
 use shard::{Login, ShardError};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -150,6 +152,15 @@ pub(crate) fn compare(catalog: &Catalog, shards: &BTreeMap<ShardId, ShardTables>
         out.extend(differences(catalog, table, &found));
     }
     out
+}
+
+/// Adds the findings about whole definitions, except for tables that differ from the catalog: there the
+/// majority of the shards may be wrong.
+pub(crate) fn add_whole_definitions(known: &mut Vec<Finding>, mut whole: Vec<Finding>) {
+    let table_of = |finding: &Finding| Some(finding.subject.rsplit_once(" on ")?.0.to_string());
+    let tables = BTreeSet::from_iter(known.iter().filter_map(table_of));
+    whole.retain(|finding| table_of(finding).is_none_or(|table| !tables.contains(&table)));
+    known.extend(whole);
 }
 
 fn critical(catalog: &Catalog, table: &Table, id: ShardId, text: String, advice: &str) -> Finding {

@@ -172,7 +172,13 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     let drifted = if is_changing {
         Vec::new()
     } else {
-        drift::compare(&drift::stable_tables(&catalog, &catalog), &tables)
+        let stable = drift::stable_tables(&catalog, &catalog);
+        let mut drifted = drift::compare(&stable, &tables);
+        if tables.len() == catalog.shards.len() {
+            let whole = drift::whole_definitions::inspect(cluster, &stable).await;
+            drift::add_whole_definitions(&mut drifted, whole);
+        }
+        drifted
     };
     if is_changing {
         let text = "a schema change is in progress: tables were not compared";

@@ -3,7 +3,6 @@
 use admin_types::job::JobRequest;
 use catalog::reshard::{ReshardLimits, ReshardStep};
 use catalog::{Catalog, Command, Job, JobId, JobTransition, Rejected, Reshard};
-use router::analyze::create_select::is_filling;
 
 /// Returns the command that applies `request` to an unfinished job of any type.
 pub(crate) fn command(
@@ -52,11 +51,10 @@ fn transition(
     request: JobRequest,
 ) -> Result<JobTransition, Rejected> {
     let applied = job.changed_shards(false);
-    let is_revertible = is_filling(job) || job.keys_to_drop_on_cancel().is_some();
     Ok(match request {
         JobRequest::Pause => JobTransition::Pause,
         JobRequest::Resume => JobTransition::Resume,
-        JobRequest::Cancel if !applied.is_empty() && !is_revertible => {
+        JobRequest::Cancel if job.is_irreversible() => {
             let names: Vec<_> = applied.iter().map(|s| catalog.shard_name(*s)).collect();
             return Err(Rejected::Invalid(format!(
                 "job {} is already applied on {}, so cancelling it would leave the shards with different \

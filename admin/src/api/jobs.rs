@@ -1,12 +1,14 @@
 //! `/v1/jobs`: jobs of all types, with their history.
 
 use super::{ApiResult, App, api_error};
-use admin_types::job::{JobPart, JobView};
+use admin_types::job::{JobPart, JobStepView, JobView};
 use axum::Json;
 use axum::extract::State;
+use catalog::job::PlanState;
 use catalog::job_history::JobRecord;
 use catalog::reshard::{Goal, TableProgress};
 use catalog::{Job, JobId, JobLease, JobState, Reshard, State as MetaState};
+use std::cmp::Ordering;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 pub(super) fn routes() -> OpenApiRouter<App> {
@@ -35,6 +37,7 @@ fn view(state: &MetaState, record: &JobRecord) -> JobView {
         progress: String::new(),
         bytes: None,
         parts: Vec::new(),
+        steps: Vec::new(),
         last_error: record.error.clone(),
     };
     if let Some(job) = state.catalog.jobs.get(&record.job) {
@@ -67,6 +70,7 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
         progress,
     };
     view.parts = job.progress().into_iter().map(part).collect();
+    view.steps = job.plan_state().map(steps_of).unwrap_or_default();
     let done = job.done_shards();
     let all = view.parts.len();
     if let Some(progress) = state.provisioning.get(&job.id) {
@@ -74,6 +78,23 @@ fn add_shard_progress(view: &mut JobView, state: &MetaState, job: &Job) {
     } else if all > 0 {
         view.progress = format!("{done} of {all} shards");
     }
+}
+
+fn steps_of(PlanState { plan, position }: &PlanState) -> Vec<JobStepView> {
+    let view = |(index, description): (usize, &String)| {
+        let state = match index.cmp(&position.step) {
+            Ordering::Greater => "pending",
+            _ if position.failure.is_some() => "rolling back",
+            Ordering::Equal => "current",
+            Ordering::Less => "done",
+        };
+        JobStepView {
+            description: description.clone(),
+            state: state.to_string(),
+            is_point_of_no_return: index == plan.point_of_no_return,
+        }
+    };
+    plan.descriptions.iter().enumerate().map(view).collect()
 }
 
 fn add_copy_progress(view: &mut JobView, state: &MetaState, lease: JobLease) {

@@ -44,8 +44,22 @@ pub struct JobView {
     pub bytes: Option<(u64, u64)>,
     /// The progress of each shard, or of each table of a resharding job.
     pub parts: Vec<JobPart>,
+    /// The steps of a DDL job's plan.
+    #[serde(default)]
+    pub steps: Vec<JobStepView>,
     /// The last error; empty if there is none.
     pub last_error: String,
+}
+
+/// A step in the plan of a DDL job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct JobStepView {
+    /// What the step does.
+    pub description: String,
+    /// `done`, `current` or `pending`; `rolling back` for the steps that a failed job takes back.
+    pub state: String,
+    /// True for the first step that cannot be taken back.
+    pub is_point_of_no_return: bool,
 }
 
 /// The progress of a job on one shard or table.

@@ -120,6 +120,15 @@ pub enum Command {
         /// The change to apply.
         effect: Effect,
     },
+    /// Records how far a DDL job has come in its plan.
+    MoveJob {
+        /// Job id.
+        job: JobId,
+        /// The new position.
+        position: crate::job::PlanPosition,
+        /// The progress on each of the job's shards.
+        shards: Vec<(ShardId, ShardProgress)>,
+    },
     /// Moves an ALTER TABLE job to another stage.
     SetAlterStage(JobId, crate::job::AlterStage),
     /// Finishes a job that is done on every shard, and applies its effect to the catalog.
@@ -381,6 +390,7 @@ impl Command {
             Command::StartBackupJob(job) => job.text(),
             Command::Progress { .. } | Command::AdvanceJob { .. } => return None,
             Command::FinishJob { .. } | Command::SetAlterStage(..) => return None,
+            Command::MoveJob { .. } => return None,
             Command::Verification(command) => return command.audit_text(),
             Command::RenameReferencedColumns { .. } | Command::EndBackupJob { .. } => return None,
         })

@@ -124,13 +124,14 @@ impl Catalog {
     pub(crate) fn check_no_external_server(&self, job: &NewJob) -> Result<(), Rejected> {
         let external = job.shards.iter().find_map(|s| self.external_servers.get(s));
         match (external, &job.kind) {
-            (Some(external), NewJobKind::Ddl(_) | NewJobKind::Alter(..)) => {
-                Err(Rejected::Invalid(format!(
-                    "{} is an external server and does not receive statements: move its tables to the shards \
+            (
+                Some(external),
+                NewJobKind::Ddl(_) | NewJobKind::Planned(_) | NewJobKind::Alter(..),
+            ) => Err(Rejected::Invalid(format!(
+                "{} is an external server and does not receive statements: move its tables to the shards \
                  first",
-                    external.name
-                )))
-            }
+                external.name
+            ))),
             _ => Ok(()),
         }
     }

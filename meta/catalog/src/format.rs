@@ -5,7 +5,7 @@
 //! serialize as the older versions expect: a new field is skipped while it has its default value.
 
 use crate::index_job::IndexCommand;
-use crate::job::Effect;
+use crate::job::{Effect, NewJobKind};
 use crate::replication::LeaderCommand;
 use crate::settings::{CONSISTENT_READ_USERS, REPLICA_VERIFY_INTERVAL};
 use crate::{Catalog, Change, Command, Rejected};
@@ -13,7 +13,7 @@ use crate::{Catalog, Change, Command, Rejected};
 /// The format of a catalog to which no command has been applied yet.
 pub const NO_FORMAT: u32 = 0;
 /// The highest format that this version supports.
-pub const LATEST_FORMAT: u32 = 10;
+pub const LATEST_FORMAT: u32 = 11;
 /// The oldest format that this version reads, and that a version beside it must support.
 pub const OLDEST_FORMAT: u32 = 6;
 
@@ -80,6 +80,8 @@ impl Command {
             Command::Leader(LeaderCommand::Step { step, .. }) if step.is_about_divergence() => 10,
             Command::Verification(_) => 10,
             Command::Set { name, .. } if name == REPLICA_VERIFY_INTERVAL => 10,
+            Command::StartJob(job) if matches!(job.kind, NewJobKind::Planned(_)) => 11,
+            Command::MoveJob { .. } => 11,
             Command::AsJobOwner { command, .. } => command.format(),
             Command::StartReshard(job)
                 if job.tables.iter().any(|table| table.has_own_databases) =>

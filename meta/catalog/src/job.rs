@@ -1,11 +1,13 @@
 //! DDL and import jobs: catalog changes that take several steps and track their progress per shard.
 
 mod ownership;
+mod plan;
 mod streamed;
 mod table_access;
 
 pub use ownership::{JobLease, JobState, JobTransition, JobType};
-pub use streamed::StreamedDdl;
+pub use plan::{PlanPosition, PlanState, PlannedDdl, StoredPlan};
+pub use streamed::{StreamedDdl, unnamed_tables};
 pub use table_access::{AlterStage, TableAccess};
 
 use crate::index_job::IndexJob;
@@ -43,7 +45,7 @@ pub struct NewJob {
 pub struct JobOrigin {
     /// The user who started the job. A DDL job continues with this user's privileges.
     pub user: String,
-    /// The statement that resumes a DDL job; `None` if it depends on session state that is not recorded.
+    /// The statement of a DDL job; `None` if it depends on session state that is not recorded.
     pub statement: Option<String>,
     /// The session variables that differ from their defaults, as SQL values by name.
     pub settings: BTreeMap<String, String>,
@@ -54,9 +56,11 @@ pub struct JobOrigin {
 /// The kind of a new job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NewJobKind {
-    /// A DDL statement, as the client sent it.
+    /// A DDL statement without a stored plan, as the client sent it.
     Ddl(String),
-    /// An ALTER TABLE that goes through the stages of [`AlterStage`], with [`TableAccess::related`].
+    /// A DDL statement with its plan.
+    Planned(PlannedDdl),
+    /// An ALTER TABLE in the log of an earlier version, with [`TableAccess::related`].
     Alter(String, Vec<TableName>),
     /// An import of a table that already exists on the shards, with the text of its sharding rule.
     Import(String),
@@ -97,8 +101,11 @@ pub enum JobKind {
 pub struct DdlJob {
     /// The statement as the client sent it. Sending the same text again resumes the job.
     pub statement: String,
-    /// The progress on each shard.
+    /// The progress on each shard, in the latest step that sends SQL to them.
     pub shards: Vec<(ShardId, ShardProgress)>,
+    /// The plan and the job's position in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned: Option<PlanState>,
     /// The part of the work that the job has reached.
     #[serde(default, skip_serializing_if = "DdlPhase::is_applying")]
     pub phase: DdlPhase,
@@ -119,10 +126,10 @@ pub enum DdlPhase {
     Applying,
     /// The catalog has the new definition, and the table's global indexes are being filled.
     Indexing {
-        /// The unique keys that the statement has added, if it has changed nothing else.
+        /// Only earlier versions have filled this in.
         added_keys: Vec<String>,
     },
-    /// The job has failed, and drops unique keys that it cannot enforce.
+    /// The job of an earlier version has failed, and drops unique keys that it cannot enforce.
     DroppingKeys {
         /// The names of the keys.
         keys: Vec<String>,
@@ -203,15 +210,26 @@ impl NewJob {
         let ddl = |statement, access| DdlJob {
             statement,
             shards: Vec::from_iter(shards.clone().map(|s| (s, ShardProgress::Pending))),
+            planned: None,
             phase: DdlPhase::Applying,
             access,
             streamed: None,
         };
+        let online = |related| TableAccess {
+            stage: AlterStage::Online,
+            related,
+        };
         let kind = match self.kind {
             NewJobKind::Ddl(statement) => JobKind::Ddl(ddl(statement, None)),
+            NewJobKind::Planned(new) => JobKind::Ddl(DdlJob {
+                planned: Some(PlanState {
+                    plan: new.plan,
+                    position: PlanPosition::default(),
+                }),
+                ..ddl(new.statement, new.related.map(online))
+            }),
             NewJobKind::Alter(statement, related) => {
-                let stage = AlterStage::Online;
-                JobKind::Ddl(ddl(statement, Some(TableAccess { stage, related })))
+                JobKind::Ddl(ddl(statement, Some(online(related))))
             }
             NewJobKind::Import(clause) => JobKind::Import(ImportJob {
                 clause,
@@ -233,6 +251,7 @@ impl NewJob {
     pub fn statement_text(&self) -> String {
         match &self.kind {
             NewJobKind::Ddl(statement) | NewJobKind::Alter(statement, _) => statement.clone(),
+            NewJobKind::Planned(new) => new.statement.clone(),
             NewJobKind::Import(clause) => import_text(&self.objects, clause),
         }
     }
@@ -253,19 +272,6 @@ impl Job {
     pub fn changes_definitions(&self) -> bool {
         matches!(&self.kind, JobKind::Ddl(d) if !matches!(d.phase, DdlPhase::Indexing { .. }))
             && self.partition_job().is_none()
-    }
-
-    /// Returns the unique keys that cancelling a DDL job drops, if that takes back all that is left of it.
-    pub fn keys_to_drop_on_cancel(&self) -> Option<&[String]> {
-        let JobKind::Ddl(ddl) = &self.kind else {
-            return None;
-        };
-        match &ddl.phase {
-            DdlPhase::Applying | DdlPhase::Partitions(_) => None,
-            DdlPhase::Indexing { added_keys: keys } | DdlPhase::DroppingKeys { keys, .. } => {
-                Some(keys.as_slice()).filter(|keys| !keys.is_empty())
-            }
-        }
     }
 
     /// Returns the shards that have applied the DDL statement or, with `or_in_doubt`, may have.

@@ -111,12 +111,7 @@ impl Catalog {
         if let Some(epoch) = cutover.filter(|_| record.id != TableId(0)) {
             Arc::make_mut(&mut self.moved).insert(id, epoch);
         }
-        let placement = match record.placement {
-            PlacementRecord::Single(s) => Placement::Single(s),
-            PlacementRecord::View(s) => Placement::View(s),
-            PlacementRecord::Reference => Placement::Reference,
-            PlacementRecord::Sharded(s) => Placement::Sharded(Box::new(self.sharding(*s)?)),
-        };
+        let placement = self.resolve(record.placement)?;
         self.insert_table(Table {
             id,
             name: record.name,
@@ -126,6 +121,23 @@ impl Catalog {
             options: record.options,
         });
         Ok(())
+    }
+
+    /// Resolves a placement that was recorded from this catalog or an earlier one.
+    ///
+    /// # Errors
+    /// Fails if its table group has changed since.
+    pub fn resolve_placement(&self, record: PlacementRecord) -> Result<Placement, Rejected> {
+        self.clone().resolve(record)
+    }
+
+    fn resolve(&mut self, record: PlacementRecord) -> Result<Placement, Rejected> {
+        Ok(match record {
+            PlacementRecord::Single(s) => Placement::Single(s),
+            PlacementRecord::View(s) => Placement::View(s),
+            PlacementRecord::Reference => Placement::Reference,
+            PlacementRecord::Sharded(s) => Placement::Sharded(Box::new(self.sharding(*s)?)),
+        })
     }
 
     fn next_id(&mut self) -> u64 {

@@ -125,12 +125,6 @@ area! {
         "{why}. {table} keeps its new definition, because job {job} cannot be rolled back; run shardctl \
          reshard finish {job}, remove the duplicates, then run shardctl index rebuild {table}";
 
-    /// The column has a unique key that does not include the sharding key, so no shard can enforce its
-    /// uniqueness.
-    AlterIdColumn { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "Column {column} of {table} is unique across shards only because the proxies generate its \
-         AUTO_INCREMENT values; it must keep its name and remain AUTO_INCREMENT";
-
     /// Without strict mode, IDs that do not fit the new type would be truncated, possibly to the same value
     /// on different shards.
     IdsMayBeTruncated { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -158,12 +152,16 @@ area! {
     UnsupportedUniqueKey { table: String, why: RuleObstacle } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ALTER TABLE {table}: {why}";
 
-    /// Duplicates on different shards, and some keys that cannot have a global index, are only found after
-    /// the shards have applied the statement. If it cannot be reverted without losing data, the proxy drops
-    /// the keys that it cannot enforce.
-    UniqueKeyDropped { why: String, table: String, keys: String } = ER_DUP_ENTRY, Mistake, No:
-        "{why}. Unique key {keys} of {table} was dropped, and the statement's other changes remain; remove \
-         the cause, then add the key again";
+    /// A row has no parent under the foreign key that the statement adds. The table is unchanged.
+    OrphanRows { table: String, columns: NameList, parent: String } = ER_NO_REFERENCED_ROW_2, Mistake, No:
+        "Cannot add or update a child row: a foreign key constraint fails ({table}, FOREIGN KEY ({columns}) \
+         REFERENCES {parent})";
+
+    /// Somebody has changed the table directly on a shard, so that only some shards would accept the
+    /// statement. The table is unchanged.
+    DefinitionDiffers { table: String, shard: String, why: String } = ER_UNKNOWN_ERROR, Mistake, No:
+        "{table} has another definition on shard {shard}, where the statement would fail: {why}. Run \
+         shardctl inspect, and repair the difference first";
 
     /// A sharding rule in a table comment takes effect only in CREATE TABLE.
     RuleComment { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -326,21 +324,20 @@ area! {
         "ANALYZE TABLE with a clause after the table list is not supported for tables on different shards; \
          analyze one table at a time";
 
-    /// The shards that have finished have the new schema, and the others still have the old one. `SHOW DDL
-    /// JOBS` shows the state of each shard.
+    /// A job has passed its point of no return and cannot go on by itself: a shard rejects the statement, or
+    /// repeating it could discard rows. `SHOW DDL JOBS` shows the state of each shard.
     JobPartiallyApplied { job: u64, progress: String } = ER_UNKNOWN_ERROR, Unavailable, Statement:
-        "DDL job {job} was applied to some shards only ({progress}). Run the same statement again to resume \
-         it, or CANCEL DDL JOB {job} to abandon it";
+        "DDL job {job} is paused, and may be applied to some shards only ({progress}). Run the same \
+         statement again to resume it, or CANCEL DDL JOB {job} to abandon it";
 
-    /// A shard with replicas became unavailable during the statement, typically in a failover. The proxy
-    /// keeps trying until all shards have applied it.
+    /// A server became unavailable during the statement, or the statement was killed after its point of no
+    /// return. The proxy keeps trying until the job has ended.
     JobInterrupted { job: u64, progress: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
         "DDL job {job} was interrupted and continues in the background ({progress}). Do not repeat the \
          statement; follow it with SHOW DDL JOBS";
 
-    /// The response to a RENAME TABLE that swaps names, or to an EXCHANGE PARTITION, was lost. The proxy
-    /// cannot retry, because running the statement twice would reverse it. `SHOW DDL JOBS` shows which shards
-    /// have applied it.
+    /// The response to an EXCHANGE PARTITION was lost, or to another ALTER TABLE that a second execution would
+    /// reverse. `SHOW DDL JOBS` shows which shards have applied it.
     ExchangeInDoubt { job: u64, shard: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
         "It is unknown whether shard {shard} has exchanged these tables. Swap them back on every shard that \
          has, run CANCEL DDL JOB {job}, and retry the statement";
@@ -361,7 +358,7 @@ area! {
 
     /// While the change stream is on, writes to a table and to related tables wait from the start of a schema
     /// change to its end, even if the job is paused. They fail after `proxy.cutover_wait_ms`.
-    /// The same applies while a column of a sharded or reference table becomes AUTO_INCREMENT.
+    /// The same applies while the rows of several shards are validated against a new definition.
     WritesHeld { table: String, job: u64 } = ER_LOCK_WAIT_TIMEOUT, Unavailable, Later:
         "Lock wait timeout exceeded: DDL job {job} on {table} holds writes until all shards have the change. \
          Retry later; if SHOW DDL JOBS lists it as paused, run shardctl job resume {job}";
@@ -391,6 +388,11 @@ area! {
     StreamNeedsShard { shard: String } = ER_UNKNOWN_ERROR, Unavailable, Later:
         "While the change stream is on, a schema change needs all shards, and {shard} is down; nothing was \
          changed. Retry later";
+
+    /// A check or another step before the point of no return could not be completed, and the job was rolled
+    /// back.
+    StepFailed { why: String } = ER_UNKNOWN_ERROR, Unavailable, Later:
+        "The schema change has failed ({why}); retry the statement";
 
     /// Another session ran CANCEL DDL JOB while this statement was in progress.
     JobCancelled = ER_UNKNOWN_ERROR, Aborted, Statement:

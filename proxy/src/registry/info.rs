@@ -53,7 +53,6 @@ pub struct SessionInfo {
     /// The session's wait_timeout; 0 means the configured default.
     idle_limit_ms: AtomicU64,
     kill: AtomicU8,
-    cleans_up: AtomicBool,
     has_written: AtomicBool,
     /// A statement that waits for many shards may have a waker for each.
     wakers: Mutex<Vec<Waker>>,
@@ -107,7 +106,6 @@ impl SessionInfo {
             blocked_since_ms: AtomicU64::new(0),
             idle_limit_ms: AtomicU64::new(0),
             kill: AtomicU8::new(0),
-            cleans_up: AtomicBool::new(false),
             has_written: AtomicBool::new(false),
             wakers: Mutex::default(),
         }
@@ -322,16 +320,6 @@ impl SessionInfo {
             2 => Kill::Idle,
             _ => Kill::Connection,
         }
-    }
-
-    /// Marks the rollback of a partly applied statement, which neither KILL nor a disconnect may interrupt.
-    pub(crate) fn set_cleaning_up(&self, yes: bool) {
-        self.cleans_up.store(yes, Ordering::Relaxed);
-    }
-
-    /// Returns true while a partly applied statement is being rolled back.
-    pub(crate) fn is_cleaning_up(&self) -> bool {
-        self.cleans_up.load(Ordering::Relaxed)
     }
 
     /// Marks that the statement's changes are final. KILL QUERY is then ignored, because its error would

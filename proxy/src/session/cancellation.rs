@@ -83,6 +83,19 @@ pub(super) fn cancellable_by_close<'s, F: Future>(
     }
 }
 
+/// Like [`cancellable`], but ignores a client disconnect.
+pub(crate) fn cancellable_by_kill<'s, F: Future>(
+    worker: &'s Worker,
+    io: &'s ClientIo,
+    info: &'s SessionInfo,
+    work: F,
+) -> Cancellable<'s, F> {
+    Cancellable {
+        cancel_on: CancelOn::Kill,
+        ..cancellable(worker, io, info, work)
+    }
+}
+
 /// Like [`cancellable`], for a COMMIT in flight, which gets a grace period after KILL QUERY. The KILL cannot
 /// undo it, and a client told that it was interrupted would repeat the work.
 pub(crate) async fn cancellable_with_grace<T>(
@@ -137,9 +150,6 @@ fn poll_cancelled(
     info: &SessionInfo,
     cancel_on: CancelOn,
 ) -> Poll<()> {
-    if info.is_cleaning_up() {
-        return Poll::Pending;
-    }
     if cancel_on != CancelOn::Kill && io.is_closed(cx) {
         return Poll::Ready(());
     }

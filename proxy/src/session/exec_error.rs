@@ -22,7 +22,7 @@ pub(crate) enum ExecError {
 /// The result of executing a statement.
 pub(crate) type ExecResult = Result<Outcome, ExecError>;
 
-pub(crate) use shard::{err_packet, packet_of};
+pub(crate) use shard::err_packet;
 
 /// Returns the error with which a shard has ended the statement.
 pub(crate) fn shard_error(done: &ExecResult) -> Option<&ErrPacket> {
@@ -139,13 +139,18 @@ impl From<MetaError> for ExecError {
     }
 }
 
-impl From<IdError> for ExecError {
+impl From<IdError> for InsertError {
     fn from(error: IdError) -> Self {
-        let e = match error {
+        match error {
             IdError::Full(max) => InsertError::IdsExhausted { max },
             IdError::Unavailable(why) => InsertError::IdsUnavailable { why },
-        };
-        e.into()
+        }
+    }
+}
+
+impl From<IdError> for ExecError {
+    fn from(error: IdError) -> Self {
+        InsertError::from(error).into()
     }
 }
 

@@ -8,6 +8,7 @@ use crate::exec::dispatch::planned_statement::PlannedText;
 use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::dispatch::{plan_choice, replica_read, stored_functions};
 use crate::exec::sink::DiscardSink;
+use crate::schema_change;
 use crate::session::{ExecError, ExecResult, Session};
 use crate::show::send_result;
 use crate::show::sharding_advice::advice;
@@ -40,6 +41,19 @@ pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
         };
     }
     let inner = explained.in_place_of(run);
+    let steps = match &inner.plan.plan {
+        Plan::Ddl(planned) => match Box::pin(schema_change::dispatch::explain(
+            session,
+            &planned.ddl,
+            inner,
+        ))
+        .await
+        {
+            Ok(steps) => steps,
+            Err(error) => vec![("error".to_string(), error.into_message()?)],
+        },
+        _ => Vec::new(),
+    };
     let replanned = stored_functions::plan(session, inner).await?;
     let plan = replanned.as_deref().unwrap_or(inner.plan);
     let mut choice = PlanChoice::default();
@@ -82,6 +96,9 @@ pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
     let reads = replica_read::preference(session, &planned, text, &lexed.tokens);
     if !reads.is_primary() {
         set.row(["read preference".to_string(), reads.to_string()]);
+    }
+    for (item, value) in steps {
+        set.row([item, value]);
     }
     // The plans for all candidate keys share one budget.
     let advise = || advice(ctx, &planned, text, &lexed, &cx);

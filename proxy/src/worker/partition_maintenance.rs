@@ -8,6 +8,7 @@ use crate::config::DDL_TIMEOUT;
 use catalog::partition_job::PartitionCommand;
 use catalog::temporal::DateTime;
 use catalog::{Catalog, Command, JobOrigin, JobState, NewJob, NewJobKind, Table};
+use ddl::utc_now;
 use schema::partition::plan::{PartitionPlanner, child_tables};
 use schema::partition::{interval, rows};
 use schema::rule_clause::rule_of;
@@ -25,12 +26,6 @@ const SETTLE: Duration = Duration::from_millis(500);
 const RETRY_INTERVAL: Duration = Duration::from_secs(600);
 /// The user of the jobs, in the job list and the audit log.
 const USER: &str = "partition maintenance";
-
-/// Returns this proxy's time in UTC.
-pub(crate) fn utc_now() -> Option<DateTime> {
-    let millis = i64::try_from(meta_client::clock::now_ms()).ok()?;
-    DateTime::from_epoch_micros(millis.checked_mul(1_000)?)
-}
 
 /// When each recent change was tried, by table id and description.
 type Attempts = HashMap<(u64, String), Instant>;

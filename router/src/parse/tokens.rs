@@ -60,7 +60,7 @@ pub(crate) fn is_any_word(text: &[u8], token: Token, words: &[impl AsRef<[u8]>])
 }
 
 /// True if any token is the word `upper`.
-pub(crate) fn has_word(text: &[u8], tokens: &[Token], upper: &[u8]) -> bool {
+pub fn has_word(text: &[u8], tokens: &[Token], upper: &[u8]) -> bool {
     tokens.iter().any(|t| is_word(text, *t, upper))
 }
 

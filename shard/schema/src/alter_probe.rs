@@ -1,9 +1,9 @@
 //! Asks a server what an ALTER TABLE would do, by running it on an empty copy of the table. The copy is
 //! permanent, because servers never alter temporary tables in place.
 
-use crate::{exact_definition, read, show_create};
+use crate::trial_copy::{AlteredCopy, create_copy, describe_copy, drop_copy};
 use catalog::global_index::INDEX_TABLE_PREFIX;
-use catalog::{Table, TableDefinition, TableName};
+use catalog::{Table, TableName};
 use errors::number::{
     ER_ALTER_OPERATION_NOT_SUPPORTED, ER_ALTER_OPERATION_NOT_SUPPORTED_REASON, ER_BAD_FIELD_ERROR,
     ER_DUP_FIELDNAME, ER_DUP_KEYNAME, ER_KEY_COLUMN_DOES_NOT_EXITS,
@@ -31,10 +31,8 @@ const MISTAKE_CODES: [u16; 4] = [
 pub struct ProbedAlter {
     /// The least intrusive algorithm that the server accepts.
     pub algorithm: ServerAlgorithm,
-    /// The new definition, with the table's current foreign keys and triggers.
-    pub definition: TableDefinition,
-    /// The new CREATE TABLE after the table name, without foreign keys.
-    pub create: String,
+    /// The new definition.
+    pub altered: AlteredCopy,
 }
 
 /// The result of a probe.
@@ -57,16 +55,11 @@ pub async fn probe(
     clauses: &AlterClauses,
 ) -> Result<ProbeOutcome, ShardError> {
     let copy = copy_of(table);
-    // A crash may have left one behind.
-    drop_copy(manager, table).await?;
-    let like = format!(
-        "CREATE TABLE {} LIKE {}",
-        copy.quoted(),
-        table.name.quoted()
-    );
-    manager.run(&like).await?;
+    create_copy(manager, &table.name, &copy).await?;
     let outcome = match alter(user, &copy, text, clauses).await {
-        Ok(algorithm) => describe(manager, table, &copy, algorithm).await,
+        Ok(algorithm) => describe_copy(manager, table, &copy)
+            .await
+            .map(|altered| ProbeOutcome::Altered(ProbedAlter { algorithm, altered })),
         Err(ShardError::Server { mut err, .. })
             if MISTAKE_CODES.contains(&err.code) || UNSUPPORTED_CODES.contains(&err.code) =>
         {
@@ -75,20 +68,14 @@ pub async fn probe(
         }
         Err(error) => Err(error),
     };
-    drop_copy(manager, table).await?;
+    drop_copy(manager, &copy).await?;
     outcome
 }
 
-/// The name of the copy. Clients cannot use names with this prefix.
-fn copy_of(table: &Table) -> TableName {
+/// Returns the name of the copy. Clients cannot use names with this prefix.
+pub fn copy_of(table: &Table) -> TableName {
     let name = format!("{INDEX_TABLE_PREFIX}probe_{}", table.id.0);
     TableName::new(&table.name.database, name)
-}
-
-/// Drops the copy that an interrupted probe of `table` may have left.
-pub async fn drop_copy(conn: &mut ServerConn, table: &Table) -> Result<(), ShardError> {
-    let sql = format!("DROP TABLE IF EXISTS {}", copy_of(table).quoted());
-    conn.run(&sql).await.map(drop)
 }
 
 /// Tries the algorithms in turn, up to the one that the statement demands.
@@ -125,30 +112,4 @@ async fn alter(
         }
     }
     done
-}
-
-async fn describe(
-    conn: &mut ServerConn,
-    table: &Table,
-    copy: &TableName,
-    algorithm: ServerAlgorithm,
-) -> Result<ProbeOutcome, ShardError> {
-    let found = read::table(conn, copy).await?;
-    let create = exact_definition::definition(conn, copy).await?;
-    let create = show_create::body_of(&create, &copy.table);
-    let Some((found, create)) = found.zip(create) else {
-        return Err(conn.broken(format!("the definition of {copy} could not be read")));
-    };
-    // MySQL names CHECK constraints after their table.
-    let [probed, own] =
-        [copy, &table.name].map(|t| format!("`{}_chk_", t.table.replace('`', "``")));
-    Ok(ProbeOutcome::Altered(ProbedAlter {
-        algorithm,
-        definition: TableDefinition {
-            foreign_keys: table.definition.foreign_keys.clone(),
-            triggers: table.definition.triggers.clone(),
-            ..found.definition
-        },
-        create: create.replace(&probed, &own),
-    }))
 }

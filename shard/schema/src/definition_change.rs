@@ -84,6 +84,7 @@ fn is_widened(from: &Column, to: &Column) -> bool {
     let is_wider = match new.base {
         "varchar" | "varbinary" => old.base == new.base && old.first <= new.first,
         "enum" | "set" => to.data_type.strip_prefix(members).is_some_and(is_appended),
+        _ if is_integer(from) && is_integer(to) => crate::key::preserves_integer_range(from, to),
         _ => from.data_type == to.data_type,
     };
     is_wider && from.collation == to.collation && (to.nullable || !from.nullable)

@@ -64,3 +64,42 @@ pub async fn record_enabled(manager: &Login) -> Result<(), ShardError> {
     conn.quit().await;
     Ok(())
 }
+
+/// Returns the name of an enabled event that may write to one of `tables`, which are in `database` or related
+/// to it: one that names such a table, or that runs other stored code.
+pub async fn event_that_may_write(
+    conn: &mut shard::ServerConn,
+    database: &str,
+    tables: &[catalog::TableName],
+) -> Result<Option<String>, ShardError> {
+    let flavor = sql::Flavor::from_version(&conn.version);
+    let may_write = |body: &str| {
+        let text = body.as_bytes();
+        let Ok(lexed) = sql::Lexed::new(text, sql::LexMode::default(), flavor) else {
+            return true;
+        };
+        let lower = body.to_lowercase();
+        let runs =
+            |word: &&str| router::parse::tokens::has_word(text, &lexed.tokens, word.as_bytes());
+        let is_word_part = |c: char| c.is_alphanumeric() || c == '_';
+        // By text, because the event's own mode decides what is a name and what is a string.
+        let names = |table: &catalog::TableName| {
+            let name = table.table.to_lowercase();
+            if name.chars().all(is_word_part) {
+                lower.split(|c| !is_word_part(c)).any(|word| word == name)
+            } else {
+                !table.database.is_empty()
+            }
+        };
+        tables.iter().any(names)
+            || ["CALL", "EXECUTE"].iter().any(runs)
+            || router::analyze::unknown_call::stored_calls(text, &lexed.tokens, flavor)
+                .next()
+                .is_some()
+    };
+    let events = conn.scheduled_events(database).await?;
+    let found = events
+        .iter()
+        .find(|row| row.get(1).is_none_or(|body| may_write(body)));
+    Ok(found.and_then(|row| row.first().cloned()))
+}

@@ -46,17 +46,10 @@ pub struct KeyPlan {
     pub enforced: Vec<ForeignKey>,
     /// The columns that the statement renames.
     pub renames: Vec<ColumnRename>,
-    unenforced: Vec<ForeignKey>,
-    rules: Vec<ForeignKeyRule>,
-}
-
-impl KeyPlan {
-    /// Records the plan's result in the table's catalog entry.
-    pub fn apply(&self, table: &mut Table) {
-        let options = Arc::make_mut(&mut table.options);
-        options.unenforced_keys.clone_from(&self.unenforced);
-        options.foreign_key_rules.clone_from(&self.rules);
-    }
+    /// The table's keys that only the catalog has afterwards.
+    pub unenforced: Vec<ForeignKey>,
+    /// The table's declarations afterwards.
+    pub rules: Vec<ForeignKeyRule>,
 }
 
 impl KeyStatement<'_> {

@@ -86,6 +86,11 @@ pub async fn tables_of_job(
         .collect())
 }
 
+/// Returns the name of another hidden table of a job, which [`tables_of_job`] lists too.
+pub fn job_table(database: &str, job: JobId, purpose: &str) -> TableName {
+    TableName::new(database, job_prefix(job) + purpose)
+}
+
 fn job_prefix(job: JobId) -> String {
     format!("{INDEX_TABLE_PREFIX}{}_", job.0)
 }

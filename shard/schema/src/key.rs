@@ -5,7 +5,6 @@ use catalog::column_type::TypeParts;
 use catalog::definition::{Column, TableDefinition};
 use catalog::{AutoIncrement, KeyColumn, KeyType, Sharding, TextRule};
 use errors::RuleObstacle;
-use shard::commands::ddl_validation::ShownColumn;
 
 /// Maximum number of columns in a sharding key.
 pub(crate) const KEY_COLUMNS_MAX: usize = 8;
@@ -57,30 +56,15 @@ pub fn sharding_key(
     Ok(out)
 }
 
-/// Returns the new key type of a sharding key column that is altered from `old` to `new`.
-///
-/// Returns `None` unless existing values are unchanged and an omitted value gets the same default as before:
-/// proxies route rows by the old definition until the last shard has the new one.
-pub fn altered_key_type(key: &KeyColumn, old: &ShownColumn, new: &ShownColumn) -> Option<KeyType> {
-    let column = Column {
-        data_type: new.data_type.clone(),
-        collation: new.collation.clone(),
-        ..Column::default()
-    };
-    let kind = key_type(&column).ok().filter(|k| k.covers(&key.kind))?;
-    let has_same_default = old.default == new.default && old.extra == new.extra;
-    (has_same_default && (new.nullable || !old.nullable)).then_some(kind)
+/// Returns the key type of a sharding key column with the new definition `column`, if that keeps every
+/// existing value on its shard.
+pub fn altered_key_type(key: &KeyColumn, column: &Column) -> Option<KeyType> {
+    key_type(column).ok().filter(|kind| kind.covers(&key.kind))
 }
 
 /// Returns true if both columns are integers and the new range includes the old one.
-pub fn preserves_integer_range(old: &ShownColumn, new: &ShownColumn) -> bool {
-    let bounds = |shown: &ShownColumn| {
-        let column = Column {
-            data_type: shown.data_type.clone(),
-            ..Column::default()
-        };
-        TypeParts::of(&column).integer_bounds()
-    };
+pub fn preserves_integer_range(old: &Column, new: &Column) -> bool {
+    let bounds = |column: &Column| TypeParts::of(column).integer_bounds();
     let both = bounds(old).zip(bounds(new));
     both.is_some_and(|(old, new)| new.0 <= old.0 && old.1 <= new.1)
 }

@@ -30,16 +30,20 @@ fn view_row(view: &TableName) -> String {
 }
 
 impl ServerConn {
-    /// Returns the name of an event that the server runs, and that is in `database` or mentions it.
-    pub async fn scheduled_event(&mut self, database: &str) -> Result<Option<String>, ShardError> {
+    /// Returns the name and the body of each event that the server runs, and that is in `database` or mentions
+    /// it.
+    pub async fn scheduled_events(
+        &mut self,
+        database: &str,
+    ) -> Result<Vec<Vec<String>>, ShardError> {
         let sql = format!(
-            "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME) FROM information_schema.EVENTS \
+            "SELECT CONCAT(EVENT_SCHEMA, '.', EVENT_NAME), EVENT_DEFINITION FROM information_schema.EVENTS \
              WHERE STATUS = 'ENABLED' AND @@event_scheduler = 'ON' \
-             AND ({} OR LOCATE('{}', HEX(LOWER(EVENT_DEFINITION)))) LIMIT 1",
+             AND ({} OR LOCATE('{}', HEX(LOWER(EVENT_DEFINITION))))",
             is_named("EVENT_SCHEMA", database),
             hex::encode_upper(database.to_lowercase())
         );
-        Ok(self.internal_rows(&sql).await?.concat().pop())
+        self.internal_rows(&sql).await
     }
 
     /// Returns true if the server shows this account a procedure or function.

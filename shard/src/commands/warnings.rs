@@ -17,6 +17,12 @@ pub struct Condition {
 /// A no-op that reads a table, which makes the server clear the previous statement's warnings.
 const FORGET: &str = "DO (SELECT 1 FROM (SELECT 1) nothing)";
 
+/// Returns the suffix that turns "at row 2" into "at row 2 of shard s1", if `text` ends with a row number.
+pub fn shard_suffix(text: &str, shard: &str) -> Option<String> {
+    text.rsplit_once(" at row ")?.1.parse::<u64>().ok()?;
+    Some(format!(" of shard {shard}"))
+}
+
 impl ServerConn {
     /// Plans clearing the previous request's conditions before the next request.
     pub fn plan_no_warnings(&mut self) {

@@ -6,7 +6,7 @@ use crate::job_wait::{JobCommand, Until};
 use crate::output::{confirm, json, or_dash, table, time};
 use crate::{CliError, CliResult};
 use admin_types::command::AdminCommand;
-use admin_types::job::{JobPart, JobRequest, JobView};
+use admin_types::job::{JobPart, JobRequest, JobStepView, JobView};
 use clap::Subcommand;
 
 /// The width of a description in the job list, in characters.
@@ -166,6 +166,18 @@ async fn show(client: &Client, job: u64) -> CliResult {
     ];
     for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
         println!("{name:<14} {value}");
+    }
+    if !view.steps.is_empty() {
+        let row = |(index, step): (usize, JobStepView)| {
+            let mark = if step.is_point_of_no_return {
+                " (point of no return)"
+            } else {
+                ""
+            };
+            vec![(index + 1).to_string(), step.state, step.description + mark]
+        };
+        let rows = view.steps.into_iter().enumerate().map(row);
+        table(&["step", "state", "action"], rows.collect());
     }
     if !view.parts.is_empty() {
         let part = if view.job_type == "reshard" {

@@ -72,6 +72,11 @@ impl Catalog {
                 progress,
             } => self.job_mut(*job)?.record_progress(*shard, progress),
             Command::AdvanceJob { job, phase, effect } => self.advance_job(*job, phase, effect)?,
+            Command::MoveJob {
+                job,
+                position,
+                shards,
+            } => self.move_job(*job, position, shards)?,
             Command::SetAlterStage(job, stage) => self.job_mut(*job)?.set_alter_stage(*stage),
             Command::FinishJob { job, effect } => self.finish_job(*job, effect)?,
             Command::FinishProvisioning { job } => self.set_provisioning_state(*job, Active)?,

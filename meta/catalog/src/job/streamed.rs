@@ -18,6 +18,11 @@ pub struct StreamedDdl {
     pub filling: Option<RowOrigin>,
 }
 
+/// A name that stands for the unsharded tables that stored code may write. Only its server knows them.
+pub fn unnamed_tables() -> TableName {
+    TableName::new("", "tables of stored programs")
+}
+
 impl Job {
     /// Returns what a DDL job has recorded for the change stream.
     pub fn streamed(&self) -> Option<&StreamedDdl> {

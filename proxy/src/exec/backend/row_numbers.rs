@@ -3,6 +3,7 @@
 //! access path, so the shard's name is appended instead.
 
 use crate::session::diagnostics::{Condition, Diagnostics};
+use shard::commands::warnings::shard_suffix;
 use wire::reply::ErrPacket;
 
 /// The text before the row number that ends a message.
@@ -16,12 +17,6 @@ pub(crate) fn renumber(text: &mut String, rows: &[usize]) -> Option<usize> {
     let row = rows.get(part_row.checked_sub(1)?)? + 1;
     *text = format!("{head}{AT}{row}");
     Some(row)
-}
-
-/// Returns the suffix that names the shard, if `text` ends with a row number.
-fn shard_suffix(text: &str, shard: &str) -> Option<String> {
-    text.rsplit_once(AT)?.1.parse::<u64>().ok()?;
-    Some(format!(" of shard {shard}"))
 }
 
 /// Turns "at row 2" in an error into "at row 2 of shard s1".

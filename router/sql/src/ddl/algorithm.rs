@@ -171,6 +171,11 @@ impl AlterClauses {
         String::from_utf8_lossy(&splices.apply(text)).into_owned()
     }
 
+    /// Returns the byte range of the table's name.
+    pub fn table_range(&self) -> Range<usize> {
+        self.table.clone()
+    }
+
     /// Returns the statement `text` for another table, given by its quoted name, and with these options.
     pub fn rewrite(&self, text: &[u8], table: &str, algorithm: &str, lock: &str) -> Vec<u8> {
         let mut splices = Splices::default();

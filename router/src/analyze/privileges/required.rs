@@ -22,7 +22,8 @@ pub enum RequiredPrivilege {
 }
 
 impl RequiredPrivilege {
-    fn is_held(&self, grants: &Grants) -> bool {
+    /// Returns true if `grants` include this privilege.
+    pub fn is_held(&self, grants: &Grants) -> bool {
         match self {
             Self::On(any_of, level) => grants.on(level).has_any(*any_of),
             Self::Within(privilege, table) => {

@@ -4,13 +4,13 @@ use super::check::{check_definition, check_sequences};
 use super::steps::shards_of;
 use crate::Refusal;
 use crate::parse::tokens::has_word;
-use catalog::{Catalog, KeyType, Placement, SameName, Table, TableName};
+use catalog::{Catalog, Placement, Table, TableName};
 use errors::{DdlError, RuleObstacle};
 use sql::Token;
 use sql::ddl::AlterAction;
 
 /// Refuses an ALTER TABLE that would make shards diverge. Foreign keys are checked at execution, because what
-/// they may reference depends on the session. For the sharding key see [`replaces_key_column`].
+/// they may reference depends on the session. So are changes of keys, which only a server can judge.
 pub fn check_alter(
     catalog: &Catalog,
     table: &Table,
@@ -38,8 +38,8 @@ pub fn check_alter(
     }
     for action in actions {
         let refused = match action {
-            AlterAction::Column(column) => {
-                check_column(table, column, actions)?;
+            AlterAction::MakeAutoIncrement { column, .. } => {
+                check_new_id(table, column)?;
                 continue;
             }
             AlterAction::AddAutoIncrement if shards_of(catalog, table).len() > 1 => {
@@ -57,35 +57,6 @@ pub fn check_alter(
         return Err(refused.into());
     }
     Ok(())
-}
-
-/// Returns true if the statement drops, renames or converts a sharding key column, after which rows could be
-/// on the wrong shard. Only a server can judge a new type.
-pub fn replaces_key_column(table: &Table, actions: &[AlterAction]) -> bool {
-    let is_converted = |column: &str| {
-        actions.contains(&AlterAction::Converted)
-            || actions.contains(&AlterAction::DefaultCollation) && is_redefined(column, actions)
-    };
-    let is_named = |column: &str| {
-        let mut actions = actions.iter();
-        actions.any(|a| matches!(a, AlterAction::Column(c) if c.is_name(column)))
-    };
-    let mut key = table.sharding().into_iter().flat_map(|s| &s.key);
-    key.any(|k| {
-        is_named(&k.name) && !is_redefined(&k.name, actions)
-            || matches!(k.kind, KeyType::Text { .. }) && is_converted(&k.name)
-    })
-}
-
-/// True if exactly one action names the column, and redefines it without renaming it. Only a server can
-/// determine the resulting type.
-fn is_redefined(name: &str, actions: &[AlterAction]) -> bool {
-    let names = |a: &&AlterAction| matches!(a, AlterAction::Column(c) if c.is_name(name));
-    let redefines = |a: &AlterAction| match a {
-        AlterAction::Redefined { column, .. } => column.is_name(name),
-        _ => false,
-    };
-    actions.iter().filter(names).count() == 1 && actions.iter().any(redefines)
 }
 
 /// Refuses the change if a trigger of a sharded table depends on the placement of table `name`. Triggers of
@@ -109,29 +80,16 @@ pub fn check_not_used_by_triggers(
     }
 }
 
-/// Checks a change of one column. A column that is unique because the proxies generate its ids must remain
-/// such a column, and a column used by triggers must not become one.
-fn check_column(table: &Table, column: &str, actions: &[AlterAction]) -> Result<(), Refusal> {
-    if table.sharding().is_none() {
+/// Refuses to make a column AUTO_INCREMENT that a trigger of a sharded table uses.
+fn check_new_id(table: &Table, column: &str) -> Result<(), Refusal> {
+    let mut triggers = table.definition.triggers.iter();
+    let Some(trigger) = triggers.find(|t| table.sharding().is_some() && t.uses_id(column)) else {
         return Ok(());
-    }
-    let as_ids = actions.iter().find_map(|a| match a {
-        AlterAction::MakeAutoIncrement { column: c, name } if c.is_name(column) => Some(name),
-        _ => None,
-    });
-    let stays = as_ids.is_some_and(|name| name.is_name(column));
-    let is_id = table.sequence_key().is_some_and(|id| id.is_name(column));
-    let used = table.definition.triggers.iter().find(|t| t.uses_id(column));
-    let table = table.name.to_string();
-    let column = column.to_string();
-    let refused = match used {
-        _ if is_id && !stays => DdlError::AlterIdColumn { table, column },
-        Some(t) if as_ids.is_some() => {
-            let trigger = t.name.clone();
-            let why = RuleObstacle::TriggerUsesId { trigger, column };
-            DdlError::UnsupportedTrigger { table, why }
-        }
-        _ => return Ok(()),
     };
-    Err(refused.into())
+    let why = RuleObstacle::TriggerUsesId {
+        trigger: trigger.name.clone(),
+        column: column.to_string(),
+    };
+    let table = table.name.to_string();
+    Err(DdlError::UnsupportedTrigger { table, why }.into())
 }

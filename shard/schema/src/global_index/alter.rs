@@ -1,29 +1,14 @@
 //! How a change of a table's definition affects its unique keys and global indexes.
 
 use super::obstacles::check_key;
-use crate::{column, key};
 use catalog::column_type::TypeParts;
-use catalog::definition::{Action, ForeignKey, IndexedColumn, UniqueKey};
+use catalog::definition::{IndexedColumn, UniqueKey};
 use catalog::global_index::{IndexState, Uniqueness};
-use catalog::{Catalog, SameName, Table, TableDefinition, TableName};
+use catalog::{Catalog, Placement, SameName, Table};
 use errors::RuleObstacle;
-use shard::commands::ddl_validation::ShownColumn;
-use sql::Op;
 use sql::cursor::Cursor;
-use sql::ddl::{AlterAction, ReferenceAction};
-use sql::ident::{quote_name, quote_names};
+use sql::ddl::AlterAction;
 use std::sync::Arc;
-
-/// Common storage engines without transactions.
-const OTHER_ENGINES: [&str; 7] = [
-    "MyISAM",
-    "Aria",
-    "MEMORY",
-    "HEAP",
-    "CSV",
-    "ARCHIVE",
-    "BLACKHOLE",
-];
 
 /// An ALTER TABLE, CREATE INDEX or DROP INDEX statement.
 #[derive(Clone, Copy)]
@@ -48,7 +33,7 @@ impl Alteration<'_> {
         })
     }
 
-    /// Returns `table` with the new names of its columns in its options and unique keys.
+    /// Returns `table` with the new names of its columns in its options and all its keys.
     pub fn with_new_names(&self, table: &Table) -> Table {
         let rename = |known: &mut String| {
             let new = self.actions.iter().find_map(|action| match action {
@@ -74,6 +59,15 @@ impl Alteration<'_> {
         Arc::make_mut(&mut table.options)
             .columns_mut()
             .for_each(rename);
+        if let Some(id) = &mut table.auto_increment {
+            rename(&mut id.column);
+        }
+        if let Placement::Sharded(sharding) = &mut table.placement {
+            sharding
+                .key
+                .iter_mut()
+                .for_each(|key| rename(&mut key.name));
+        }
         table
     }
 
@@ -112,49 +106,6 @@ impl Alteration<'_> {
         })
     }
 
-    /// Returns the table as the statement would leave it, as far as that is certain: keys and columns that
-    /// may be dropped or changed are left out. `redefined` has the new definitions of some columns.
-    pub fn predict(&self, table: &Table, redefined: &[(&str, ShownColumn)]) -> Table {
-        let mut new = TableDefinition::clone(&table.definition);
-        new.non_transactional =
-            self.sets_other_engine() || new.non_transactional && !self.has_word("ENGINE");
-        if self.has_word("DROP") {
-            new.unique_keys.clear();
-            new.foreign_keys.clear();
-        }
-        new.columns
-            .retain(|c| !self.names(&c.name) || c.auto_increment && self.makes_id(&c.name));
-        new.columns.extend(
-            redefined
-                .iter()
-                .map(|(name, shown)| column::from_shown(name, shown)),
-        );
-        for action in self.actions {
-            match action {
-                AlterAction::UniqueKey(columns) if !columns.is_empty() => {
-                    new.unique_keys.push(new_key(columns))
-                }
-                AlterAction::ForeignKey(key) if key.on_update == ReferenceAction::Cascade => {
-                    let database = key.table.database.as_ref().unwrap_or(&table.name.database);
-                    new.foreign_keys.push(ForeignKey {
-                        name: String::new(),
-                        columns: key.columns.clone(),
-                        table: TableName::new(database, &key.table.name),
-                        referred: key.referred.clone(),
-                        on_update: Action::Cascade,
-                        on_delete: Action::Restrict,
-                    });
-                }
-                _ => {}
-            }
-        }
-        Table {
-            auto_increment: key::auto_increment(&new),
-            definition: new.into(),
-            ..table.clone()
-        }
-    }
-
     /// Returns true if the statement makes the column AUTO_INCREMENT, or keeps it so.
     pub fn makes_id(&self, name: &str) -> bool {
         let mut actions = self.actions.iter();
@@ -170,24 +121,6 @@ impl Alteration<'_> {
 
     fn has_word(&self, word: &str) -> bool {
         (0..self.statement.rest().len()).any(|at| self.statement.is_word_at(at, word))
-    }
-
-    fn sets_other_engine(&self) -> bool {
-        (0..self.statement.rest().len()).any(|at| {
-            let mut c = self.statement.at(at);
-            let is_option = c.eat("ENGINE");
-            c.eat_op(Op::Eq);
-            is_option && c.eat_one(&OTHER_ENGINES).is_some()
-        })
-    }
-}
-
-/// A key that a statement adds, given the columns that it indexes in full.
-fn new_key(columns: &[String]) -> UniqueKey {
-    UniqueKey {
-        name: format!("({})", columns.join(", ")),
-        columns: columns.to_vec(),
-        partial: Vec::new(),
     }
 }
 
@@ -223,32 +156,4 @@ fn is_known_unique(table: &Table, key: &UniqueKey) -> bool {
             Uniqueness::Local | Uniqueness::Trusted | Uniqueness::Unindexed => false,
         }
     })
-}
-
-/// Returns the names of the unique keys that `after` has in addition to `before`; empty if the definitions
-/// differ in any other way.
-pub fn added_keys(before: &TableDefinition, after: &TableDefinition) -> Vec<String> {
-    let mut rest = after.clone();
-    let is_new = |key: &mut UniqueKey| !before.unique_keys.contains(key);
-    let added = Vec::from_iter(rest.unique_keys.extract_if(.., is_new).map(|key| key.name));
-    if rest == *before { added } else { Vec::new() }
-}
-
-/// Returns the ALTER TABLE clause that drops a unique key.
-pub fn drop_key_clause(key: &UniqueKey) -> String {
-    if key.name.is_name("PRIMARY") {
-        "DROP PRIMARY KEY".to_string()
-    } else {
-        format!("DROP KEY {}", quote_name(&key.name))
-    }
-}
-
-/// Returns the ALTER TABLE clauses that replace a unique key by a plain index, for a foreign key or an
-/// AUTO_INCREMENT column that needs one.
-pub fn demote_key_clauses(key: &UniqueKey) -> String {
-    format!(
-        "{}, ADD KEY ({})",
-        drop_key_clause(key),
-        quote_names(&key.columns)
-    )
 }

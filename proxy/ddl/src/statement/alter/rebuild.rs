@@ -1,0 +1,319 @@
+//! Runs an ALTER TABLE as an online rebuild: starts a resharding job, and waits for its cutover.
+
+use super::AlterRequest;
+use super::inspection::sql_mode_on;
+use crate::context::DdlContext;
+use crate::failure::{DdlFailure, DdlResult};
+use crate::job::reservation::Reservation;
+use crate::plan::write_hold::child_tables;
+use crate::step::catalog_refresh::refresh_definitions;
+use crate::step::dependents::gather_views_of;
+use crate::step::sequences::follow_shards;
+use crate::step::stream_statement;
+use crate::text::DdlText;
+use catalog::job_history::JobOutcome;
+use catalog::reshard::{Goal, NewReshard, ReshardStep};
+use catalog::{Capability, Catalog, Command, JobId, Reshard, Table, TableName};
+use errors::DdlError;
+use rebalance::planning::rebuild::{RebuildRequest, plan_rebuild};
+use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
+use rebalance::{MOVE_DATABASE, STAGE_NO_ROLLBACK};
+use schema::trial_copy::AlteredCopy;
+use shard::{ShardError, packet_of};
+use std::time::Duration;
+
+/// A rebuild copies at most this many rows of other tables for each row of the altered table.
+const OTHER_ROWS_MAX: u64 = 100;
+/// The altered table needs this many times its size on disk: for the shadow table and for the binlog.
+const TIMES_ON_DISK: u64 = 2;
+/// How often a waiting statement checks a job that is being rolled back.
+const ROLLBACK_POLL: Duration = Duration::from_secs(1);
+
+/// Returns true if the job has given the table its new definition, and will not take that back by itself.
+fn is_applied(catalog: &Catalog, job: &Reshard) -> bool {
+    let is_unchecked = job.spec.conversion().is_some_and(|(name, conversion)| {
+        let table = catalog.tables.get(name);
+        conversion.needs_index_check && table.is_some_and(|t| t.has_incomplete_index())
+    });
+    job.phase.is_cut_over() && job.failure.is_none() && !is_unchecked
+}
+
+/// Returns the first reason in a report not to start the job.
+fn obstacle(report: &PreflightReport, may_block: bool) -> Option<String> {
+    let own = report.estimates.first().map_or(0, |e| e.rows);
+    let all: u64 = report.estimates.iter().map(|e| e.rows).sum();
+    let shares = || report.estimates.iter().flat_map(|e| &e.shares);
+    let is_full = |(shard, free): &(&String, &u64)| {
+        let needed: u64 = shares()
+            .filter(|(s, _)| s == *shard)
+            .map(|(_, bytes)| bytes)
+            .sum();
+        **free < TIMES_ON_DISK * needed
+    };
+    let full = report.free_bytes.iter().find(is_full);
+    let full = full.map(|(shard, _)| format!("shard {shard} lacks the disk space"));
+    let children = "its much larger child tables would have to be copied too; LOCK=NONE does that";
+    let children = (may_block && all - own > OTHER_ROWS_MAX * own).then(|| children.to_string());
+    report.obstacles.first().cloned().or(full).or(children)
+}
+
+/// A resharding job that has passed its checks.
+pub(super) struct PlannedRebuild {
+    job: NewReshard,
+    /// The estimated number of rows that it copies.
+    rows: u64,
+}
+
+/// Returns why the table cannot be rebuilt online, whatever the statement changes.
+fn table_obstacle(catalog: &Catalog, request: AlterRequest<'_>) -> Option<String> {
+    if !catalog.placement_has(&request.table.placement, Capability::Binlog) {
+        Some("tables on PostgreSQL are altered in place".to_string())
+    } else if let Some(lock @ ("SHARED" | "EXCLUSIVE")) = request.clauses.lock {
+        Some(format!("the statement has LOCK={lock}"))
+    } else if catalog.databases.contains_key(MOVE_DATABASE) {
+        Some(format!("a user database is named {MOVE_DATABASE}"))
+    } else {
+        None
+    }
+}
+
+/// Plans and checks the job. The inner error says why the table cannot be rebuilt online.
+pub(super) async fn plan(
+    cx: &DdlContext<'_>,
+    request: AlterRequest<'_>,
+    copy: &AlteredCopy,
+    moves_rows: bool,
+    keeps_rows: bool,
+) -> DdlResult<Result<PlannedRebuild, String>> {
+    let table = request.table;
+    let catalog = cx.catalog();
+    if let Some(why) = table_obstacle(&catalog, request) {
+        return Ok(Err(why));
+    }
+    let renamed = request.altered().change.with_new_names(table);
+    let mut altered = Table {
+        auto_increment: schema::key::auto_increment(&copy.definition),
+        definition: copy.definition.clone().into(),
+        ..renamed.clone()
+    };
+    if let Some(keys) = request.foreign_keys {
+        keys.apply(&mut altered);
+    }
+    let first = *cx
+        .shards_of(table)
+        .first()
+        .ok_or_else(router::plan::no_shards)?;
+    let planned = RebuildRequest {
+        table,
+        renamed: &renamed,
+        altered: catalog.without_outdated_options(altered),
+        create: &copy.create,
+        columns: request.retained_columns(),
+        statement: request.sent,
+        clauses: request.clauses,
+        sql_mode: &sql_mode_on(cx, first).await?,
+        time_zone: cx
+            .requester
+            .settings
+            .get("time_zone")
+            .unwrap_or_default()
+            .trim_matches('\''),
+        time: cx.time(),
+        postpones_cutover: cx.requester.postpones_cutover,
+    };
+    let mut job = match plan_rebuild(&catalog, planned) {
+        Ok(job) => job,
+        Err(refusal) => return Ok(Err(refusal.to_string())),
+    };
+    let is_checked_late = job.conversion().is_some_and(|(_, c)| c.needs_index_check);
+    if is_checked_late && catalog.is_streaming() && keeps_rows {
+        return Ok(Err(
+            "the change stream needs its unique keys verified first".to_string(),
+        ));
+    }
+    let sql = request.clauses.with_default_options(request.text.text);
+    job.set_streamed(Vec::from_iter(stream_statement(cx, &sql).await?));
+    let report = run_preflight(
+        cx.host.meta().clone(),
+        cx.host.directory().clone(),
+        &mut job,
+    );
+    let report = cx
+        .interruptible(report)
+        .await?
+        .map_err(|why| DdlError::RebuildNotStarted {
+            table: table.name.to_string(),
+            why: why.to_string(),
+        })?;
+    let is_optional = request.clauses.lock.is_none() && job.goal == Goal::CutOver && !moves_rows;
+    let rows = report.estimates.iter().map(|estimate| estimate.rows).sum();
+    Ok(obstacle(&report, is_optional).map_or(Ok(PlannedRebuild { job, rows }), Err))
+}
+
+fn explain(cx: &DdlContext<'_>, planned: &PlannedRebuild) {
+    let mut report = cx.report();
+    report.explain("method", "online rebuild");
+    report.explain("rows to copy", planned.rows);
+    report.explain("blocks writes", "for a moment, at the cutover");
+    let mut steps = vec![
+        "create the shadow tables",
+        "copy the rows, and follow their changes in the binlog",
+        "verify the shadow tables",
+        "buffer statements, swap the tables, and publish the change",
+    ];
+    if planned
+        .job
+        .conversion()
+        .is_some_and(|(_, c)| c.needs_index_check)
+    {
+        steps.push("build the global indexes, and swap the tables back if a key is not unique");
+    }
+    for (step, number) in steps.iter().zip(1..) {
+        report.explain(&format!("step {number}"), step);
+    }
+    report.explain("point of no return", format!("step {}", steps.len()));
+}
+
+/// Starts the job and waits for it. The reservation makes other DDL on the table wait meanwhile.
+pub(super) async fn run(
+    cx: &DdlContext<'_>,
+    request: AlterRequest<'_>,
+    planned: PlannedRebuild,
+    moves_rows: bool,
+    mut reservation: Reservation,
+) -> DdlResult {
+    let name = &request.table.name;
+    let done = async {
+        if cx.requester.is_dry_run {
+            explain(cx, &planned);
+            return Ok(());
+        }
+        if moves_rows {
+            // Statements on the views would still be routed by the old key.
+            gather_views_of(cx, name).await?;
+        }
+        let catalog = cx.propose(Command::StartReshard(planned.job)).await?;
+        let started = catalog.reshards.iter().find(|(_, r)| r.moves(name));
+        await_job(
+            cx,
+            *started.ok_or(DdlError::JobCancelled)?.0,
+            request.table,
+            request.text,
+        )
+        .await
+    };
+    let done = Box::pin(done).await;
+    reservation.lock.release().await;
+    done
+}
+
+/// Returns the unfinished rebuild that this statement has started earlier, if there is one.
+pub(super) fn running_job(cx: &DdlContext<'_>, name: &TableName, statement: &str) -> Option<JobId> {
+    let catalog = cx.catalog();
+    let found = catalog.reshards.iter().find(|(_, job)| {
+        job.spec
+            .conversion()
+            .is_some_and(|(t, c)| t == name && c.statement == statement)
+            && job.spec.goal != Goal::Finished
+            && !is_applied(&catalog, job)
+    });
+    found
+        .map(|(id, _)| *id)
+        .filter(|_| !cx.requester.is_dry_run)
+}
+
+/// Waits until the job has applied the change or has ended. KILL cancels the job; it outlasts a lost
+/// connection, as a server's ALTER TABLE does.
+pub(super) async fn await_job(
+    cx: &DdlContext<'_>,
+    job: JobId,
+    table: &Table,
+    text: DdlText<'_>,
+) -> DdlResult {
+    let name = &table.name;
+    match cx.interruptible(result_of(cx, job, name)).await {
+        Ok(result) => result?,
+        Err(stop) if !cx.client.is_killed() => return Err(stop),
+        Err(stop) => {
+            let driver = 0;
+            let step = ReshardStep::Cancel;
+            // After the cutover it is too late, as it is for a server that is committing the change.
+            let is_refused = cx
+                .propose(Command::Reshard { job, driver, step })
+                .await
+                .is_err();
+            if !(is_refused
+                && cx
+                    .latest_catalog()
+                    .reshards
+                    .get(&job)
+                    .is_some_and(|r| r.phase.is_cut_over()))
+            {
+                return Err(stop);
+            }
+        }
+    }
+    let catalog = cx.latest_catalog();
+    cx.await_propagation(catalog.epoch).await;
+    cx.report().changed.push(name.clone());
+    cx.report().outdated_undo_logs.push(name.clone());
+    let is_open = |r: &Reshard| r.spec.goal == Goal::CutOver && r.spec.limits.rollback_window_s > 0;
+    if catalog.reshards.get(&job).is_some_and(|r| is_open(r)) {
+        let table = name.to_string();
+        cx.report()
+            .note(DdlError::RebuildReversible { table, job: job.0 });
+    }
+    // A column that their foreign keys reference may have been renamed.
+    refresh_definitions(cx, &child_tables(&catalog, std::slice::from_ref(name))).await;
+    match cx.find(name).filter(|_| text.has_word("AUTO_INCREMENT")) {
+        Some(now) => follow_shards(cx, &now, text.sets_next_id()).await,
+        None => Ok(()),
+    }
+}
+
+async fn result_of(cx: &DdlContext<'_>, id: JobId, name: &TableName) -> DdlResult {
+    let meta = cx.host.meta();
+    let mut catalogs = meta.watch();
+    // This proxy's copy may be older than the catalog that has the job.
+    let epoch = cx.catalog().epoch;
+    catalogs
+        .wait_for(|c| c.epoch >= epoch)
+        .await
+        .map_err(|_| DdlFailure::Shutdown)?;
+    loop {
+        let catalog = catalogs.borrow_and_update().clone();
+        let Some(job) = catalog.reshards.get(&id) else {
+            break;
+        };
+        if is_applied(&catalog, job) {
+            return Ok(());
+        }
+        if let Some(failure) = job.failure.as_ref().filter(|_| job.phase.is_cut_over()) {
+            let state = meta.state().await?;
+            if state
+                .reshards
+                .get(&id)
+                .is_some_and(|p| p.stage == STAGE_NO_ROLLBACK)
+            {
+                let why = failure.message.clone();
+                let table = name.to_string();
+                let job = id.0;
+                return Err(DdlError::RebuildNotRolledBack { why, table, job }.into());
+            }
+        }
+        if let Ok(Err(_)) = tokio::time::timeout(ROLLBACK_POLL, catalogs.changed()).await {
+            return Err(DdlFailure::Shutdown);
+        }
+    }
+    let state = meta.state().await?;
+    let record = state.job_history.iter().rev().find(|r| r.job == id);
+    match record.map(|r| (r.ended, &r.error_code, &r.error)) {
+        Some((_, Some((code, sqlstate)), message)) => {
+            let err = packet_of(*code, sqlstate, message.clone());
+            let shard = String::new();
+            Err(ShardError::Server { shard, err }.into())
+        }
+        Some((Some((_, JobOutcome::Completed)), ..)) => Ok(()),
+        _ => Err(DdlError::JobCancelled.into()),
+    }
+}

@@ -1,0 +1,105 @@
+"""A schema change happens completely or not at all, on the shards and on a replica of the stream."""
+import itertools
+import json
+from concurrent.futures import ThreadPoolExecutor
+
+import pymysql
+
+from large_cluster import query, wait_for
+from stream.case import refused
+from stream.cases.ddl import HASHED, create, run
+
+LISTED = "SHARD BY LIST (id) (PARTITION a VALUES IN (1, 3) ON s0, PARTITION b VALUES IN (2, 4) ON s1)"
+
+
+def definition(connection, table):
+    return query(connection, f"SHOW CREATE TABLE {table}")[0][1]
+
+
+def check_collision_across_shards_keeps_the_unique_key(cluster, client):
+    run(client, f"""CREATE TABLE t (id INT PRIMARY KEY, mail CHAR(9) COLLATE utf8mb4_bin UNIQUE) {LISTED};
+        INSERT INTO t VALUES (1, 'a'), (2, 'A')""")
+    before = definition(client, "t")
+    refused(client, "ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci", 1062)
+    assert definition(client, "t") == before
+    refused(client, "INSERT INTO t VALUES (4, 'a')", 1062)
+    query(client, "INSERT INTO t VALUES (3, 'b')")
+
+
+def check_failed_drop_keeps_all_tables(cluster, client):
+    create(client, "a")
+    create(client, "b")
+    with cluster.client("p1", client.database) as other:
+        run(other, "BEGIN;\nSELECT * FROM b")
+        query(client, "SET lock_wait_timeout = 2")
+        refused(client, "DROP TABLE a, b", 1205)
+        query(other, "COMMIT")
+    assert query(client, "SELECT COUNT(*) FROM a") == ((20,),)
+
+
+def check_sharding_key_and_id_can_change(cluster, client):
+    run(client, f"""CREATE TABLE p (code VARCHAR(20) PRIMARY KEY, mail VARCHAR(40) UNIQUE) CHARSET latin1
+            SHARD BY HASH (code);
+        INSERT INTO p VALUES ('nice', 'n@x'), ('zug', 'z@x');
+        ALTER TABLE p CONVERT TO CHARACTER SET utf8mb4;
+        CREATE TABLE k (id INT NOT NULL PRIMARY KEY, n INT) {HASHED};
+        INSERT INTO k VALUES (1, 1), (3, 3);
+        ALTER TABLE k MODIFY id INT NOT NULL AUTO_INCREMENT;
+        ALTER TABLE k RENAME COLUMN id TO k_id;
+        ALTER TABLE k MODIFY k_id BIGINT NOT NULL AUTO_INCREMENT;
+        INSERT INTO k (n) VALUES (9);
+        CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, uid INT NOT NULL) SHARD BY HASH (uid);
+        ALTER TABLE o RENAME COLUMN id TO order_id;
+        INSERT INTO o (uid) VALUES (1), (2), (3), (4)""")
+    assert query(client, "SELECT mail FROM p WHERE code = 'zug'") == (("z@x",),)
+    refused(client, "INSERT INTO p VALUES ('other', 'n@x')", 1062)
+    assert query(client, "SELECT n FROM k WHERE k_id = 3") == ((3,),)
+    assert query(client, "SELECT n FROM k WHERE k_id > 3") == ((9,),)
+    assert query(client, "SELECT COUNT(DISTINCT order_id) FROM o") == ((4,),)
+
+
+def check_violating_writers_fail_or_make_it_fail(cluster, client):
+    """Each attempt races one violating row. Exactly one of the two statements succeeds."""
+    def succeeds(connection, sql):
+        try:
+            query(connection, sql)
+            return True
+        except pymysql.MySQLError as error:
+            assert error.args[0] in (1048, 1062, 1138, 1264, 1265, 3819, 4025), f"{sql}: {error}"
+            return False
+
+    changes = {"MODIFY v TINYINT": 999, "MODIFY v INT NOT NULL": "NULL", "ADD CHECK (v < 50)": 99, "ADD UNIQUE (v)": 1}
+    with cluster.client("p1", client.database) as writer, ThreadPoolExecutor() as pool:
+        for (change, value), delay in itertools.product(changes.items(), (0, 0.02, 0.05, 0.15)):
+            create(client, "t")
+            before = definition(client, "t")
+            altered = pool.submit(succeeds, client, f"ALTER TABLE t ADD w INT, {change}")
+            query(writer, f"DO SLEEP({delay})")
+            is_written = succeeds(writer, f"INSERT INTO t (id, v) VALUES ({21 + int(delay * 100)}, {value})")
+            assert altered.result() != is_written, f"{change} after {delay} s"
+            assert (definition(client, "t") == before) == is_written, change
+            cluster.replica.compare(client.database)
+            query(client, "DROP TABLE t")
+
+
+def check_plan_is_explained(cluster, client):
+    create(client, "t")
+    before = definition(client, "t")
+    plan = dict(query(client, "EXPLAIN SHARD ALTER TABLE t MODIFY v TINYINT"))
+    assert {"step 1", "method", "point of no return", "holds writes"} <= plan.keys(), plan
+    assert definition(client, "t") == before
+
+
+def check_drift_names_its_repair(cluster, client):
+    query(client, f"CREATE TABLE t (id INT PRIMARY KEY, v INT, KEY by_v (v)) {HASHED}")
+
+    def findings():
+        report = cluster.shardctl("inspect", "--output", "json", check=False)
+        return [f for f in json.loads(report.stdout)["findings"] if client.database in f["subject"]]
+
+    with cluster.server("s1") as server:
+        query(server, f"ALTER TABLE {client.database}.t DROP KEY by_v")
+        found = wait_for("the difference", findings)
+        assert all("by_v" in finding["text"] for finding in found), found
+        query(server, found[0]["advice"].partition(": ")[2])
+    assert not findings()
