@@ -163,7 +163,6 @@ async fn assert_possible_duplicates_refused(c: &mut Conn) {
              v = id = LAST_INSERT_ID(id), id = 3",
             "LAST_INSERT_ID(id)",
         ),
-        ("ALTER TABLE p MODIFY id BIGINT NOT NULL", "AUTO_INCREMENT"),
     ] {
         let (code, text) = error_of(c, sql).await;
         assert!(code == 1235 && text.contains(part), "{sql}: {code} {text}");
@@ -176,6 +175,15 @@ async fn assert_possible_duplicates_refused(c: &mut Conn) {
     c.query_drop("INSERT INTO p (tenant) VALUES (60)")
         .await
         .unwrap();
+    // Without its sequence, a global index keeps the id unique.
+    let id = c.last_insert_id().unwrap();
+    c.query_drop("ALTER TABLE p MODIFY id BIGINT NOT NULL")
+        .await
+        .unwrap();
+    for tenant in 61..70 {
+        let sql = format!("INSERT INTO p (id, tenant) VALUES ({id}, {tenant})");
+        assert_eq!(error_of(c, &sql).await.0, 1062, "{sql}");
+    }
 }
 
 /// Ids that were not created as globally unique cannot be declared unique later.

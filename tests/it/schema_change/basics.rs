@@ -143,16 +143,22 @@ async fn ddl_job_that_fails_on_one_shard_is_reported_and_resumes_on_retry() {
     c.query_drop("CREATE TABLE t (id INT PRIMARY KEY, v INT, KEY i (v)) SHARD BY HASH (id)")
         .await
         .unwrap();
-    assert_eq!(
-        epoch() - before,
-        4,
-        "start, first shard, other shards, finish"
-    );
-    // Drop the index on the second shard only. The job then fails there, and cannot be reverted on the first.
+    assert_eq!(epoch() - before, 3, "start, all shards, finish");
     let text = std::fs::read_to_string(cluster.dir.join("shards/s2/port")).unwrap();
     let mut s2 = connect(text.trim().parse().unwrap()).await;
     s2.query_drop("ALTER TABLE d.t DROP INDEX i").await.unwrap();
-    let sql = "DROP INDEX i ON t";
+    let (_, message) = error_of(&mut c, "DROP INDEX i ON t").await;
+    assert!(message.contains("s2"), "{message}");
+    // The first shard has not dropped it either.
+    s2.query_drop("ALTER TABLE d.t ADD INDEX i (v)")
+        .await
+        .unwrap();
+    c.query_drop("DROP INDEX i ON t").await.unwrap();
+    // Only the second shard has a table of the new name, so the job fails after its point of no return.
+    s2.query_drop("CREATE TABLE d.renamed (id INT)")
+        .await
+        .unwrap();
+    let sql = "RENAME TABLE t TO renamed";
     let (_, message) = error_of(&mut c, sql).await;
     assert!(
         message.contains("s1: done") && message.contains("s2: "),
@@ -160,10 +166,9 @@ async fn ddl_job_that_fails_on_one_shard_is_reported_and_resumes_on_retry() {
     );
     let jobs: Vec<mysql_async::Row> = c.query("SHOW DDL JOBS").await.unwrap();
     assert_eq!(jobs.len(), 2);
-    s2.query_drop("ALTER TABLE d.t ADD INDEX i (v)")
-        .await
-        .unwrap();
+    s2.query_drop("DROP TABLE d.renamed").await.unwrap();
     c.query_drop(sql).await.unwrap();
+    c.query_drop("RENAME TABLE renamed TO t").await.unwrap();
     c.query_drop("INSERT INTO t (id) VALUES (1), (2), (3)")
         .await
         .unwrap();

@@ -42,7 +42,12 @@ async fn start_blocked(port: u16, sql: &'static str) -> (Conn, u32, tokio::task:
     )
     .await;
     let id = c.id();
-    let end = tokio::spawn(async move { c.query_drop(sql).await.is_ok() });
+    let end = tokio::spawn(async move {
+        c.query_drop(sql)
+            .await
+            .inspect_err(|e| println!("{sql}: {e}"))
+            .is_ok()
+    });
     let mut other = session(port).await;
     let until = Instant::now() + DEADLINE;
     loop {

@@ -135,11 +135,10 @@ async fn ddl_does_not_wait_for_an_abandoned_job() {
         &["CREATE TABLE h (id INT PRIMARY KEY) SHARD BY HASH (id)"],
     )
     .await;
-    let [_, mut second] = crate::schema_change::stored_objects::shards().await;
-    let direct_ddl = format!("ALTER TABLE {db}.h ADD COLUMN w INT");
+    let [mut first, mut second] = crate::schema_change::stored_objects::shards().await;
+    let direct_ddl = format!("CREATE TABLE {db}.taken (id INT)");
     run(&mut second, &[&direct_ddl]).await;
-    let add = "ALTER TABLE h ADD COLUMN w INT";
-    assert_eq!(error_of(&mut c, add).await.0, 1105);
+    assert_eq!(error_of(&mut c, "RENAME TABLE h TO taken").await.0, 1105);
     let alter = error_of(&mut c, "ALTER TABLE h ADD COLUMN z INT");
     let (code, text) = within_deadline("DDL behind an abandoned job", alter).await;
     assert!(
@@ -147,10 +146,12 @@ async fn ddl_does_not_wait_for_an_abandoned_job() {
         "{code} {text}"
     );
     let jobs: Vec<Row> = c.query("SHOW DDL JOBS").await.unwrap();
-    let mut ours = jobs
-        .iter()
-        .filter(|j| j.get::<String, _>(1) == Some(format!("{db}.h")));
+    let mut ours = jobs.iter().filter(|j| {
+        j.get::<String, _>(1)
+            .is_some_and(|on| on.starts_with(&format!("{db}.h")))
+    });
     let id: u64 = ours.next().unwrap().get(0).unwrap();
+    run(&mut first, &[&format!("RENAME TABLE {db}.taken TO {db}.h")]).await;
     let cancel = format!("CANCEL DDL JOB {id}");
     let all = [
         &cancel,

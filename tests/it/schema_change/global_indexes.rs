@@ -319,12 +319,13 @@ async fn duplicates_on_different_shards_take_the_statement_back() {
         "ALTER TABLE m DROP spare, ADD UNIQUE KEY number (n)",
     )
     .await;
-    assert!(code == 1062 && text.contains("was dropped"), "{text}");
-    assert!(!definition(&mut c, "m").await.contains("number"));
+    assert_eq!(code, 1062, "{text}");
+    assert_eq!(definition(&mut c, "m").await, before);
     until_indexes(&mut c, &db, &["m.email(email) public"]).await;
 
     let convert = "ALTER TABLE m CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci";
     assert_eq!(error_of(&mut c, convert).await.0, 1062);
+    assert_eq!(definition(&mut c, "m").await, before);
     let jobs: Vec<mysql_async::Row> = c.query("SHOW DDL JOBS").await.unwrap();
     assert!(!format!("{jobs:?}").contains("CONVERT TO"));
 }

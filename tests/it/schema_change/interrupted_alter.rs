@@ -9,6 +9,17 @@ use mysql_async::prelude::Queryable;
 
 /// The query that follows an ALTER TABLE with the option AUTO_INCREMENT.
 const READ_COUNTER: &str = "SELECT AUTO_INCREMENT FROM";
+/// More than the job retries during a test.
+const LOST_REQUESTS: usize = 100;
+
+/// Lets that query pass `count` times, and then keeps losing it.
+fn outage_after(count: u32) -> impl Iterator<Item = FaultRule> {
+    (0..LOST_REQUESTS).map(move |n| FaultRule {
+        text: READ_COUNTER,
+        after: if n == 0 { count } else { 0 },
+        action: FaultAction::LoseRequest,
+    })
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_use_the_new_types_before_the_catalog_has_them() {
@@ -22,11 +33,7 @@ async fn reads_use_the_new_types_before_the_catalog_has_them() {
     ];
     run(&mut client, &schema).await;
     let alter = "ALTER TABLE t MODIFY code DECIMAL(8, 0), AUTO_INCREMENT = 1";
-    bed.faults.arm([FaultRule {
-        text: READ_COUNTER,
-        after: 0,
-        action: FaultAction::LoseRequest,
-    }]);
+    bed.faults.arm(outage_after(0));
     error_of(&mut client, alter).await;
     for table in ["t", "v"] {
         let sorted = client.query(format!("SELECT code FROM {table} ORDER BY code"));
@@ -45,13 +52,10 @@ async fn inserts_resume_after_an_interrupted_change_of_the_counter() {
     ];
     run(&mut client, &schema).await;
     // Both shards' counters are read twice before the table gets its new sequence.
-    bed.faults.arm([FaultRule {
-        text: READ_COUNTER,
-        after: 4,
-        action: FaultAction::LoseRequest,
-    }]);
+    bed.faults.arm(outage_after(4));
     let (_, message) = error_of(&mut client, "ALTER TABLE t AUTO_INCREMENT = 5").await;
     assert!(message.contains("continues in the background"), "{message}");
+    bed.faults.disarm();
     let is_inserted = async || client.query_drop("INSERT INTO t VALUES ()").await.is_ok();
     eventually("the table accepts an insert", is_inserted).await;
     assert_eq!(client.last_insert_id(), Some(5));

@@ -213,15 +213,11 @@ async fn shardctl_cancels_a_waiting_alter_and_resumes_a_failed_one() {
     assert!(ctl_ok(f.cluster(), &["job", "show", &id]).contains("cancelled"));
     refused(f.cluster(), &["job", "resume", &id], "does not exist");
 
-    // Only the second shard lacks the column, so the statement fails after the first has applied it.
-    run(
-        &mut f.shards[1],
-        &["ALTER TABLE bank.t RENAME COLUMN x TO other"],
-    )
-    .await;
+    // Only the second shard has this table, so the statement fails after the first has applied it.
+    run(&mut f.shards[1], &["CREATE TABLE bank.taken (k INT)"]).await;
     assert!(
         f.client
-            .query_drop("ALTER TABLE t ADD INDEX (x)")
+            .query_drop("RENAME TABLE t TO taken")
             .await
             .is_err()
     );
@@ -236,17 +232,14 @@ async fn shardctl_cancels_a_waiting_alter_and_resumes_a_failed_one() {
     f.until_state("paused").await;
     let shown = ctl_ok(f.cluster(), &["job", "show", &id]);
     assert!(
-        shown.contains("1 of 2 shards") && shown.contains("'x'"),
+        shown.contains("1 of 2 shards") && shown.contains("'taken'"),
         "{shown}"
     );
-    run(
-        &mut f.shards[1],
-        &["ALTER TABLE bank.t RENAME COLUMN other TO x"],
-    )
-    .await;
+    run(&mut f.shards[1], &["DROP TABLE bank.taken"]).await;
     ctl_ok(f.cluster(), &["job", "resume", &id]);
     f.until_state("completed").await;
-    assert_eq!(f.indexes().await, [1, 1]);
+    let count = f.client.query_first("SELECT COUNT(*) FROM taken").await;
+    assert_eq!(count.unwrap(), Some(8));
     f.proxies.first.stop();
 }
 

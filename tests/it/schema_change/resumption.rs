@@ -1,4 +1,4 @@
-//! Retrying an interrupted schema change either applies it exactly once on every shard or is refused.
+//! An interrupted schema change is applied exactly once on every shard, or on none.
 
 use crate::distributed_txn::atomic::fault_injector::{FaultAction, FaultRule};
 use crate::distributed_txn::atomic::testbed::Testbed;
@@ -26,8 +26,8 @@ async fn setup(name: &str) -> (Testbed, Conn) {
     (bed, c)
 }
 
-/// Runs `sql` and fails it with a fault on the request containing `text`, after letting `after` such requests
-/// pass. Asserts that its DDL job remains.
+/// Runs `sql` with a fault on the request containing `text`, after letting `after` such requests pass. Asserts
+/// that its job has ended, and returns its error code.
 async fn interrupt(
     bed: &Testbed,
     c: &mut Conn,
@@ -35,15 +35,19 @@ async fn interrupt(
     text: &'static str,
     after: u32,
     action: FaultAction,
-) {
+) -> Option<u16> {
     bed.faults.arm([FaultRule {
         text,
         after,
         action,
     }]);
-    let (_, message) = error_of(c, sql).await;
-    assert!(bed.faults.fired(Duration::ZERO).await, "{sql}: {message}");
-    assert!(job(c).await.is_some(), "{sql}: {message}");
+    let done = c.query_drop(sql).await;
+    assert!(bed.faults.fired(Duration::ZERO).await, "{sql}: {done:?}");
+    assert_eq!(job(c).await, None, "{sql}: {done:?}");
+    done.err().map(|error| match error {
+        mysql_async::Error::Server(error) => error.code,
+        other => panic!("{sql}: {other}"),
+    })
 }
 
 async fn job(c: &mut Conn) -> Option<u64> {
@@ -59,15 +63,19 @@ async fn values(c: &mut Conn, sql: &str) -> Vec<i32> {
 async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
     let (mut bed, mut c) = setup("resumed-columns").await;
     let add = "ALTER TABLE a ADD z INT DEFAULT 7";
-    interrupt(&bed, &mut c, add, add, 0, FaultAction::LoseResponse).await;
-    run(&mut c, &[add]).await;
+    assert_eq!(
+        interrupt(&bed, &mut c, add, add, 0, FaultAction::LoseResponse).await,
+        None
+    );
     assert_eq!(values(&mut c, "SELECT z FROM a").await, [7, 7]);
     let exchange = "ALTER TABLE a RENAME COLUMN x TO y, RENAME COLUMN y TO x";
     let mut x = 1;
     for after in [0, 1] {
         for action in [FaultAction::LoseResponse, FaultAction::LoseRequest] {
-            interrupt(&bed, &mut c, exchange, exchange, after, action).await;
-            run(&mut c, &[exchange]).await;
+            assert_eq!(
+                interrupt(&bed, &mut c, exchange, exchange, after, action).await,
+                None
+            );
             x = 1 - x;
             let found = values(&mut c, "SELECT x FROM a").await;
             assert_eq!(found, [x, x], "{action:?} after {after}");
@@ -78,8 +86,10 @@ async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
         "ALTER TABLE a RENAME COLUMN z TO w",
         "ALTER TABLE a ADD INDEX (y)",
     ] {
-        interrupt(&bed, &mut c, sql, sql, 0, FaultAction::LoseResponse).await;
-        run(&mut c, &[sql]).await;
+        assert_eq!(
+            interrupt(&bed, &mut c, sql, sql, 0, FaultAction::LoseResponse).await,
+            None
+        );
     }
     let indexes = "SELECT COUNT(*) FROM information_schema.STATISTICS WHERE TABLE_NAME = 'a'";
     for shard in &mut bed.direct {
@@ -87,42 +97,38 @@ async fn alter_is_applied_once_whichever_request_or_response_is_lost() {
     }
     // A "duplicate column" error does not prove that the statement was ever applied.
     let never = "ALTER TABLE a ADD n INT, ADD w INT";
-    interrupt(&bed, &mut c, never, never, 0, FaultAction::LoseRequest).await;
-    assert_eq!(error_of(&mut c, never).await.0, 1060);
-    assert_eq!(job(&mut c).await, None);
+    assert_eq!(
+        interrupt(&bed, &mut c, never, never, 0, FaultAction::LoseRequest).await,
+        Some(1060)
+    );
     bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn table_name_swap_is_not_applied_twice() {
-    let (mut bed, mut c) = setup("resumed-names").await;
+    let (bed, mut c) = setup("resumed-names").await;
     let exchange = "RENAME TABLE a TO t, b TO a, t TO b";
-    interrupt(
-        &bed,
-        &mut c,
-        exchange,
-        exchange,
-        1,
-        FaultAction::LoseResponse,
-    )
-    .await;
-    let (_, text) = error_of(&mut c, exchange).await;
-    assert!(text.contains("whether shard s2 has exchanged"), "{text}");
-    // Follow the instructions in the error message.
-    for shard in &mut bed.direct {
-        run(shard, &["USE bank", exchange]).await;
+    let mut x = 1;
+    for after in [0, 1] {
+        for action in [FaultAction::LoseResponse, FaultAction::LoseRequest] {
+            assert_eq!(
+                interrupt(&bed, &mut c, exchange, "RENAME TABLE", after, action).await,
+                None
+            );
+            x = 3 - x;
+            assert_eq!(
+                values(&mut c, "SELECT x FROM a").await,
+                [x, x],
+                "{action:?} after {after}"
+            );
+        }
     }
-    let cancel = format!("CANCEL DDL JOB {}", job(&mut c).await.unwrap());
-    run(&mut c, &[&cancel, exchange]).await;
-    assert_eq!(values(&mut c, "SELECT x FROM a").await, [2, 2]);
-
-    // A retry that fails before it sends any DDL does not abandon the job.
     let rename = "RENAME TABLE a TO c";
-    interrupt(&bed, &mut c, rename, rename, 1, FaultAction::LoseRequest).await;
-    let check = "information_schema.VIEWS";
-    interrupt(&bed, &mut c, rename, check, 0, FaultAction::LoseRequest).await;
-    run(&mut c, &[rename]).await;
-    assert_eq!(values(&mut c, "SELECT x FROM c").await, [2, 2]);
+    assert_eq!(
+        interrupt(&bed, &mut c, rename, rename, 1, FaultAction::LoseRequest).await,
+        None
+    );
+    assert_eq!(values(&mut c, "SELECT x FROM c").await, [x, x]);
     bed.cluster.stop();
 }
 
@@ -133,7 +139,10 @@ async fn retry_includes_a_shard_where_the_change_was_reverted() {
     run(&mut bed.direct[1], &[conflicting]).await;
     let create = "CREATE TRIGGER g BEFORE UPDATE ON a FOR EACH ROW SET NEW.y = 9";
     let undo = "DROP TRIGGER IF EXISTS `bank`.`g`";
-    interrupt(&bed, &mut c, create, undo, 0, FaultAction::LoseResponse).await;
+    assert_eq!(
+        interrupt(&bed, &mut c, create, undo, 0, FaultAction::LoseResponse).await,
+        Some(1359)
+    );
     run(&mut bed.direct[1], &["DROP TRIGGER bank.g"]).await;
     run(&mut c, &[create, "UPDATE a SET x = 5"]).await;
     assert_eq!(values(&mut c, "SELECT y FROM a").await, [9, 9]);

@@ -99,10 +99,9 @@ async fn alter_that_fails_validation_on_one_shard_changes_nothing() {
     run(&mut c, &[sql, "INSERT INTO stray VALUES (1), (2), (3)"]).await;
 }
 
-/// These changes cannot be validated beforehand: the temporary copy of a FULLTEXT table lacks the indexes
-/// they name.
+/// A temporary table could not validate these changes: it has no FULLTEXT index and no partitions.
 #[tokio::test]
-async fn alter_that_fails_on_the_last_shard_is_reverted() {
+async fn alter_that_fails_on_the_last_shard_changes_nothing() {
     let (mut c, db) = database().await;
     let create = "CREATE TABLE t (id INT PRIMARY KEY, a INT, b VARCHAR(9) COMMENT 'é''s', w TEXT, \
                   FULLTEXT (w), KEY k (b)) SHARD BY RANGE (id) \
@@ -138,7 +137,7 @@ async fn alter_that_fails_on_the_last_shard_is_reverted() {
         &["INSERT INTO u VALUES (4)", "ALTER TABLE u ADD n INT"],
     )
     .await;
-    // With warnings suppressed, values may have been truncated unnoticed, so the change is not reverted.
+    // With warnings suppressed, values may have been truncated unnoticed, so no shard may begin.
     let truncating =
         "ALTER TABLE u MODIFY n TINYINT, ADD CHECK (id < 7), ALTER INDEX w NOT IGNORED";
     run(
@@ -150,7 +149,11 @@ async fn alter_that_fails_on_the_last_shard_is_reverted() {
     )
     .await;
     run(&mut c, &["SET sql_mode = '', max_error_count = 0"]).await;
-    assert_eq!(error_of(&mut c, truncating).await.0, 1105);
+    assert_eq!(error_of(&mut c, truncating).await.0, 4025);
+    assert_eq!(
+        c.query_first("SELECT MIN(n) FROM u").await.unwrap(),
+        Some(999)
+    );
     run(
         &mut c,
         &[
@@ -160,13 +163,15 @@ async fn alter_that_fails_on_the_last_shard_is_reverted() {
         ],
     )
     .await;
-    // Dropped values cannot be restored, so the table must not look as if they had been.
+    // Dropped values could not be restored.
     let (code, text) = error_of(
         &mut c,
         "ALTER TABLE t DROP KEY k, DROP b, ADD b TINYINT DEFAULT (a)",
     )
     .await;
-    assert!(code == 1105 && text.contains("s1: done"), "{code} {text}");
+    assert_eq!(code, 1264, "{text}");
+    let kept = c.query_first("SELECT b FROM t WHERE id = 1").await.unwrap();
+    assert_eq!(kept, Some("a".to_string()));
     run(
         &mut c,
         &[

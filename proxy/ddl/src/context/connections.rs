@@ -93,8 +93,8 @@ impl DdlContext<'_> {
         Ok(found)
     }
 
-    /// Returns the connection of [`Self::read_metadata`], for a caller that may have to close it.
-    pub(crate) async fn take_reader(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
+    /// Returns the connection of [`Self::read_metadata`].
+    async fn take_reader(&self, shard: ShardId) -> Result<ServerConn, ShardError> {
         let login = self.management_login(shard);
         let idle = login.as_ref().and_then(|login| self.host.take_idle(login));
         let conn = match idle.filter(|conn| conn.class == self.requester.class) {
@@ -106,7 +106,7 @@ impl DdlContext<'_> {
     }
 
     /// Keeps a connection of [`Self::take_reader`] for later schema changes.
-    pub(crate) fn put_reader(&self, shard: ShardId, conn: ServerConn) {
+    fn put_reader(&self, shard: ShardId, conn: ServerConn) {
         if let Some(login) = self.management_login(shard) {
             conn.set_owner(0);
             self.host.put_idle(&login, conn);

@@ -60,6 +60,8 @@ pub async fn create_pending_table(
     let mut job = reservation.start(cx, &statement, &plan, true).await?;
     job.run_for_client(cx).await?;
     let entry = entry(cx, &mut job).await?;
+    // The rows may take long, and `job show` should say what they wait for. The next proposal records it too.
+    let _ = job.record(cx).await;
     Ok(PendingTable { job, entry })
 }
 

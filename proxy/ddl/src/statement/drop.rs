@@ -153,12 +153,13 @@ pub async fn drop_tables(
     // then. So the server is asked for that table alone, and says no in its own words.
     let referenced = take_referenced(cx, &mut tables);
     let dropped = Vec::from_iter(tables.iter().map(|table| table.name.clone()));
-    for table in tables.iter().chain(&referenced) {
+    let check_unused = |table: &PlacedObject| {
         let gone = [&dropped[..], std::slice::from_ref(&table.name)].concat();
-        check_not_used_by_triggers(&cx.catalog(), &table.name, &gone)?;
-    }
+        check_not_used_by_triggers(&cx.catalog(), &table.name, &gone)
+    };
     let mut refusal = None;
     for table in referenced {
+        check_unused(&table)?;
         match run_job(cx, SchemaObject::Table, &[table], &text.sql()).await {
             Err(failure)
                 if mariadb
@@ -169,6 +170,9 @@ pub async fn drop_tables(
             }
             done => done?,
         }
+    }
+    if let Err(in_use) = tables.iter().try_for_each(check_unused) {
+        return Err(refusal.unwrap_or(in_use.into()));
     }
     run_job(cx, SchemaObject::Table, &tables, &text.sql()).await?;
     refusal.map_or(Ok(()), Err)?;

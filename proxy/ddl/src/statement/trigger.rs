@@ -81,7 +81,7 @@ async fn create(
     };
     // Trigger names are unique within a database, and the tables may be on different shards.
     if existing.is_some_and(|other| shards.len() > 1 && (other.name != *name || !head.may_exist)) {
-        let trigger = head.name.name.clone();
+        let trigger = format!("{}.{}", name.database, head.name.name);
         return Err(DdlError::TriggerExists { trigger }.into());
     }
     let definition = definition_of(cx, text, &shards).await?;

@@ -40,6 +40,14 @@ fn tables_on(catalog: &Catalog, objects: &[TableName], shard: ShardId) -> Vec<Ta
     tables.map(|table| table.name.clone()).collect()
 }
 
+/// Opens a connection that fencing closes. One of the management account would keep its table locks for as
+/// long as its proxy is frozen.
+async fn connect_to_lock(cx: &DdlContext<'_>, shard: ShardId) -> DdlResult<ShardConn> {
+    Ok(cx
+        .interruptible(cx.connect_as(shard, DdlAccount::User))
+        .await??)
+}
+
 /// Locks tables, and returns false if that takes longer than `wait`. If the server refuses for another reason
 /// the DDL proceeds without the lock: the user may lack the privilege, or the table is missing or corrupt.
 async fn try_lock(
@@ -88,12 +96,12 @@ pub(super) async fn are_unused(
         if tables.is_empty() {
             return Ok(true);
         }
-        let login = cx.login(*shard, DdlAccount::Management)?;
-        let mut conn = cx.take_reader(*shard).await?;
+        let ShardConn {
+            login, mut conn, ..
+        } = connect_to_lock(cx, *shard).await?;
         let is_unused = try_lock(cx, &mut conn, &login, &tables, wait).await?;
         if is_unused {
             conn.unlock_tables().await?;
-            cx.put_reader(*shard, conn);
         }
         Ok(is_unused)
     };
@@ -173,13 +181,10 @@ impl LockRequest<'_> {
         wait: Duration,
     ) -> DdlResult<Option<PreparedConn>> {
         let catalog = cx.catalog();
-        let connect = async || -> DdlResult<_> {
-            Ok(cx
-                .interruptible(cx.connect_as(shard, self.account))
-                .await??)
-        };
         let tables = || tables_on(&catalog, self.objects, shard);
-        let mut own = connect().await?;
+        let mut own = cx
+            .interruptible(cx.connect_as(shard, self.account))
+            .await??;
         let mut lock_holders = Vec::new();
         match self.locking {
             TableLocking::Wait | TableLocking::Briefly | TableLocking::WhenUnused => {}
@@ -190,7 +195,7 @@ impl LockRequest<'_> {
             }
             TableLocking::HandedOver => {
                 let lock = async |group: Vec<TableName>| -> DdlResult<_> {
-                    let mut holder = connect().await?;
+                    let mut holder = connect_to_lock(cx, shard).await?;
                     let is_locked =
                         try_lock(cx, &mut holder.conn, &holder.login, &group, wait).await?;
                     Ok(is_locked.then_some(holder))

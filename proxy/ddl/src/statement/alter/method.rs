@@ -11,6 +11,7 @@ use crate::plan::catalog_change::AlteredTableEntry;
 use crate::plan::write_hold::related_tables;
 use crate::plan::{SchemaPlan, Step};
 use catalog::{Capability, SameName, ShardId, Table, TableDefinition};
+use errors::number::ER_WRONG_TABLE_NAME;
 use errors::{ClientError, DdlError};
 use router::plan::ddl::alter_method::{AlterFacts, AlterMethod, ServerAlgorithm};
 use schema::trial_copy::AlteredCopy;
@@ -65,7 +66,17 @@ pub(super) async fn run(
     let catalog = &reservation.catalog;
     let shards = &reservation.scope.shards;
     let first = *shards.first().ok_or_else(router::plan::no_shards)?;
-    let findings = inspect(cx, request, shards).await?;
+    let findings = match inspect(cx, request, shards).await {
+        // The empty copy has another name.
+        Err(failure)
+            if failure.server_code() == Some(ER_WRONG_TABLE_NAME)
+                && request.names_sharding_key() =>
+        {
+            let why = "its column is written with the table's name".to_string();
+            return Err(sharding_key_error(request, why).into());
+        }
+        findings => findings?,
+    };
     let checks_keys = cx.requester.checks_foreign_keys;
     let new = findings
         .altered
