@@ -402,8 +402,10 @@ impl<'p> DdlMachine<'p> {
             }
             self.progress.set(shard, &progress);
         }
-        // A rejection makes waiting for the other shards pointless.
-        failures.sort_by_key(|failure| failure.kind() != FailureKind::Rejected);
+        // A rejection makes waiting for the other shards pointless, unless their outcome decides whether the job
+        // can be rolled back.
+        let is_decided = self.can_roll_back() || self.progress.in_doubt().is_empty();
+        failures.sort_by_key(|failure| (failure.kind() == FailureKind::Rejected) != is_decided);
         match failures.into_iter().next() {
             Some(failure) => self.fail(failure),
             None => self.advance_if_applied(statement),

@@ -37,12 +37,17 @@ def check_failed_drop_keeps_all_tables(cluster, client):
     assert query(client, "SELECT COUNT(*) FROM a") == ((20,),)
 
 
-def check_sharding_key_and_id_can_change(cluster, client):
-    run(client, f"""CREATE TABLE p (code VARCHAR(20) PRIMARY KEY, mail VARCHAR(40) UNIQUE) CHARSET latin1
+def check_string_key_can_be_converted(cluster, client):
+    run(client, """CREATE TABLE p (code VARCHAR(20) PRIMARY KEY, mail VARCHAR(40) UNIQUE) CHARSET latin1
             SHARD BY HASH (code);
         INSERT INTO p VALUES ('nice', 'n@x'), ('zug', 'z@x');
-        ALTER TABLE p CONVERT TO CHARACTER SET utf8mb4;
-        CREATE TABLE k (id INT NOT NULL PRIMARY KEY, n INT) {HASHED};
+        ALTER TABLE p CONVERT TO CHARACTER SET utf8mb4""")
+    assert query(client, "SELECT mail FROM p WHERE code = 'zug'") == (("z@x",),)
+    refused(client, "INSERT INTO p VALUES ('other', 'n@x')", 1062)
+
+
+def check_id_can_change(cluster, client):
+    run(client, f"""CREATE TABLE k (id INT NOT NULL PRIMARY KEY, n INT) {HASHED};
         INSERT INTO k VALUES (1, 1), (3, 3);
         ALTER TABLE k MODIFY id INT NOT NULL AUTO_INCREMENT;
         ALTER TABLE k RENAME COLUMN id TO k_id;
@@ -51,8 +56,6 @@ def check_sharding_key_and_id_can_change(cluster, client):
         CREATE TABLE o (id BIGINT AUTO_INCREMENT PRIMARY KEY, uid INT NOT NULL) SHARD BY HASH (uid);
         ALTER TABLE o RENAME COLUMN id TO order_id;
         INSERT INTO o (uid) VALUES (1), (2), (3), (4)""")
-    assert query(client, "SELECT mail FROM p WHERE code = 'zug'") == (("z@x",),)
-    refused(client, "INSERT INTO p VALUES ('other', 'n@x')", 1062)
     assert query(client, "SELECT n FROM k WHERE k_id = 3") == ((3,),)
     assert query(client, "SELECT n FROM k WHERE k_id > 3") == ((9,),)
     assert query(client, "SELECT COUNT(DISTINCT order_id) FROM o") == ((4,),)
