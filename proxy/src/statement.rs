@@ -1,11 +1,12 @@
 //! Executes a planned statement: admits it, then dispatches once on its plan.
 //!
-//! Queries and DML go to `exec`, schema changes to `schema_change`, and listings to `show`. The submodules handle
-//! statements that wrap or refer to other statements.
+//! Queries and DML go to `exec`, schema changes to `schema_change`, and listings to `show`. The submodules
+//! handle statements that wrap or refer to other statements.
 
 mod dynamic_sql;
 mod emulated_prepare;
 mod explain;
+mod explain_shard;
 mod get_diagnostics;
 mod kill;
 pub(crate) mod parameter_conversion;
@@ -103,7 +104,7 @@ async fn local(session: &mut Session, local: &Local, run: Run<'_>) -> ExecResult
             dynamic_sql::execute_immediate(session, text.as_deref(), run, self::run).await
         }
         Local::Resolve(resolve) => resolve_transaction::run(session, resolve, run).await,
-        Local::ExplainShard(at) => show::explain_shard::run(session, *at, run).await,
+        Local::ExplainShard(at) => explain_shard::run(session, *at, run).await,
         Local::GetDiagnostics(request) => get_diagnostics::run(session, request, run).await,
         Local::Show(listing) => run_show(session, listing, run).await,
     }

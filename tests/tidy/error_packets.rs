@@ -27,7 +27,8 @@ fn err_packets_are_built_in_one_place() {
 
 /// Files that notice a lost shard connection. Drivers reconnect after error 2013, so it must not be used for
 /// a state that should be impossible.
-const CONNECTION_LOSS_FILES: [&str; 5] = [
+const CONNECTION_LOSS_FILES: [&str; 6] = [
+    "proxy/ddl/src/simulation.rs",
     "proxy/src/deadlocks.rs",
     "proxy/src/exec/backend/leased.rs",
     "proxy/src/schema_change/client.rs",

@@ -336,8 +336,8 @@ area! {
         "DDL job {job} was interrupted and continues in the background ({progress}). Do not repeat the \
          statement; follow it with SHOW DDL JOBS";
 
-    /// The response to an EXCHANGE PARTITION was lost, or to another ALTER TABLE that a second execution would
-    /// reverse. `SHOW DDL JOBS` shows which shards have applied it.
+    /// The response to an EXCHANGE PARTITION was lost, or to another ALTER TABLE that a second execution
+    /// would reverse. `SHOW DDL JOBS` shows which shards have applied it.
     ExchangeInDoubt { job: u64, shard: String } = ER_UNKNOWN_ERROR, Unavailable, AfterCheck:
         "It is unknown whether shard {shard} has exchanged these tables. Swap them back on every shard that \
          has, run CANCEL DDL JOB {job}, and retry the statement";

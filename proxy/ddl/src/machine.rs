@@ -3,8 +3,9 @@
 //! A job goes forward until a step fails. Before its point of no return it then takes its steps back, in
 //! reverse order; afterwards it can only wait and try again.
 //!
-//! A shard is recorded as [`ShardProgress::Sent`] before it gets a statement, so a pending shard has certainly
-//! not applied it. If the point of no return is a statement, it is passed once any shard has applied that.
+//! A shard is recorded as [`ShardProgress::Sent`] before it gets a statement, so a pending shard has
+//! certainly not applied it. If the point of no return is a statement, it is passed once any shard has
+//! applied that.
 
 use crate::failure::{DdlFailure, DdlResult, FailureKind};
 use crate::plan::shard_statement::{AppliedEvidence, Resend, ShardStatement};
@@ -402,8 +403,8 @@ impl<'p> DdlMachine<'p> {
             }
             self.progress.set(shard, &progress);
         }
-        // A rejection makes waiting for the other shards pointless, unless their outcome decides whether the job
-        // can be rolled back.
+        // A rejection makes waiting for the other shards pointless, unless their outcome decides whether the
+        // job can be rolled back.
         let is_decided = self.can_roll_back() || self.progress.in_doubt().is_empty();
         failures.sort_by_key(|failure| (failure.kind() == FailureKind::Rejected) != is_decided);
         match failures.into_iter().next() {

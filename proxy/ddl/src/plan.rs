@@ -80,8 +80,8 @@ pub(crate) enum Step {
     Fill,
     /// Gives the catalog and the change stream the change, while the job goes on.
     Publish,
-    /// Fills the table's new global indexes. With `before`, that proves the keys unique, and the inverse gives
-    /// the catalog this definition back.
+    /// Fills the table's new global indexes. With `before`, that proves the keys unique, and the inverse
+    /// gives the catalog this definition back.
     BuildIndexes {
         before: Option<Arc<TableDefinition>>,
     },

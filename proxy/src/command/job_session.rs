@@ -1,7 +1,7 @@
 //! A session without a client, in which the job runner resumes or cancels a DDL job.
 //!
-//! The session has the user, database and settings that the job has recorded. It is listed in SHOW PROCESSLIST
-//! and can be killed.
+//! The session has the user, database and settings that the job has recorded. It is listed in SHOW
+//! PROCESSLIST and can be killed.
 
 use crate::input_budget::BufferShare;
 use crate::registry::SessionInfo;

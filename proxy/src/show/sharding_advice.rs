@@ -27,7 +27,7 @@ struct Candidate {
 }
 
 /// Describes the sharding keys that would give the statement a cheaper plan; `None` if there are none.
-pub(super) fn advice(
+pub(crate) fn advice(
     ctx: PlanContext<'_>,
     planned: &PlannedStatement,
     text: &[u8],

@@ -87,7 +87,8 @@ impl DefinitionRepair {
         for item in &wanted.items {
             repair.restore(&actual, &wanted, item);
         }
-        let (has, wants) = (options(&actual), options(&wanted));
+        let has = options(&actual);
+        let wants = options(&wanted);
         if has != wants {
             repair.differences.push(format!("the options are {has}"));
             let is_extra = actual.partitioning.is_some() && wanted.partitioning.is_none();

@@ -30,8 +30,8 @@ fn view_row(view: &TableName) -> String {
 }
 
 impl ServerConn {
-    /// Returns the name and the body of each event that the server runs, and that is in `database` or mentions
-    /// it.
+    /// Returns the name and the body of each event that the server runs, and that is in `database` or
+    /// mentions it.
     pub async fn scheduled_events(
         &mut self,
         database: &str,

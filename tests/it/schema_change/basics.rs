@@ -153,12 +153,11 @@ async fn ddl_job_that_fails_on_one_shard_is_reported_and_resumes_on_retry() {
     s2.query_drop("ALTER TABLE d.t ADD INDEX i (v)")
         .await
         .unwrap();
-    c.query_drop("DROP INDEX i ON t").await.unwrap();
-    // Only the second shard has a table of the new name, so the job fails after its point of no return.
-    s2.query_drop("CREATE TABLE d.renamed (id INT)")
+    // Only the second shard has a table that needs the index, so the job fails after its point of no return.
+    s2.query_drop("CREATE TABLE d.child (v INT, FOREIGN KEY (v) REFERENCES t (v))")
         .await
         .unwrap();
-    let sql = "RENAME TABLE t TO renamed";
+    let sql = "DROP INDEX i ON t";
     let (_, message) = error_of(&mut c, sql).await;
     assert!(
         message.contains("s1: done") && message.contains("s2: "),
@@ -166,9 +165,8 @@ async fn ddl_job_that_fails_on_one_shard_is_reported_and_resumes_on_retry() {
     );
     let jobs: Vec<mysql_async::Row> = c.query("SHOW DDL JOBS").await.unwrap();
     assert_eq!(jobs.len(), 2);
-    s2.query_drop("DROP TABLE d.renamed").await.unwrap();
+    s2.query_drop("DROP TABLE d.child").await.unwrap();
     c.query_drop(sql).await.unwrap();
-    c.query_drop("RENAME TABLE renamed TO t").await.unwrap();
     c.query_drop("INSERT INTO t (id) VALUES (1), (2), (3)")
         .await
         .unwrap();

@@ -132,13 +132,13 @@ async fn ddl_does_not_wait_for_an_abandoned_job() {
     let (mut c, db) = database().await;
     run(
         &mut c,
-        &["CREATE TABLE h (id INT PRIMARY KEY) SHARD BY HASH (id)"],
+        &["CREATE TABLE h (id INT PRIMARY KEY, v INT, KEY (v)) SHARD BY HASH (id)"],
     )
     .await;
-    let [mut first, mut second] = crate::schema_change::stored_objects::shards().await;
-    let direct_ddl = format!("CREATE TABLE {db}.taken (id INT)");
+    let [_, mut second] = crate::schema_change::stored_objects::shards().await;
+    let direct_ddl = format!("CREATE TABLE {db}.child (v INT, FOREIGN KEY (v) REFERENCES h (v))");
     run(&mut second, &[&direct_ddl]).await;
-    assert_eq!(error_of(&mut c, "RENAME TABLE h TO taken").await.0, 1105);
+    assert_eq!(error_of(&mut c, "DROP INDEX v ON h").await.0, 1105);
     let alter = error_of(&mut c, "ALTER TABLE h ADD COLUMN z INT");
     let (code, text) = within_deadline("DDL behind an abandoned job", alter).await;
     assert!(
@@ -151,7 +151,7 @@ async fn ddl_does_not_wait_for_an_abandoned_job() {
             .is_some_and(|on| on.starts_with(&format!("{db}.h")))
     });
     let id: u64 = ours.next().unwrap().get(0).unwrap();
-    run(&mut first, &[&format!("RENAME TABLE {db}.taken TO {db}.h")]).await;
+    run(&mut second, &[&format!("DROP TABLE {db}.child")]).await;
     let cancel = format!("CANCEL DDL JOB {id}");
     let all = [
         &cancel,

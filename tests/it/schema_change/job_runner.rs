@@ -213,14 +213,14 @@ async fn shardctl_cancels_a_waiting_alter_and_resumes_a_failed_one() {
     assert!(ctl_ok(f.cluster(), &["job", "show", &id]).contains("cancelled"));
     refused(f.cluster(), &["job", "resume", &id], "does not exist");
 
-    // Only the second shard has this table, so the statement fails after the first has applied it.
-    run(&mut f.shards[1], &["CREATE TABLE bank.taken (k INT)"]).await;
-    assert!(
-        f.client
-            .query_drop("RENAME TABLE t TO taken")
-            .await
-            .is_err()
-    );
+    // Only the second shard has a table that needs the index, so it fails after the first has dropped it.
+    run(&mut f.client, &["ALTER TABLE t ADD INDEX (x)"]).await;
+    run(
+        &mut f.shards[1],
+        &["CREATE TABLE bank.child (x INT, FOREIGN KEY (x) REFERENCES t (x))"],
+    )
+    .await;
+    assert!(f.client.query_drop("DROP INDEX x ON t").await.is_err());
     f.until_state("paused").await;
     let id = f.job()["job"].to_string();
     refused(
@@ -232,14 +232,13 @@ async fn shardctl_cancels_a_waiting_alter_and_resumes_a_failed_one() {
     f.until_state("paused").await;
     let shown = ctl_ok(f.cluster(), &["job", "show", &id]);
     assert!(
-        shown.contains("1 of 2 shards") && shown.contains("'taken'"),
+        shown.contains("1 of 2 shards") && shown.contains("'x'"),
         "{shown}"
     );
-    run(&mut f.shards[1], &["DROP TABLE bank.taken"]).await;
+    run(&mut f.shards[1], &["DROP TABLE bank.child"]).await;
     ctl_ok(f.cluster(), &["job", "resume", &id]);
     f.until_state("completed").await;
-    let count = f.client.query_first("SELECT COUNT(*) FROM taken").await;
-    assert_eq!(count.unwrap(), Some(8));
+    assert_eq!(f.indexes().await, [0, 0]);
     f.proxies.first.stop();
 }
 

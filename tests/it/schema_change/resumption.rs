@@ -26,8 +26,8 @@ async fn setup(name: &str) -> (Testbed, Conn) {
     (bed, c)
 }
 
-/// Runs `sql` with a fault on the request containing `text`, after letting `after` such requests pass. Asserts
-/// that its job has ended, and returns its error code.
+/// Runs `sql` with a fault on the request containing `text`, after letting `after` such requests pass.
+/// Asserts that its job has ended, and returns its error code.
 async fn interrupt(
     bed: &Testbed,
     c: &mut Conn,

@@ -71,7 +71,8 @@ def check_violating_writers_fail_or_make_it_fail(cluster, client):
             assert error.args[0] in (1048, 1062, 1138, 1264, 1265, 3819, 4025), f"{sql}: {error}"
             return False
 
-    changes = {"MODIFY v TINYINT": 999, "MODIFY v INT NOT NULL": "NULL", "ADD CHECK (v < 50)": 99, "ADD UNIQUE (v)": 1}
+    changes = {"MODIFY v TINYINT": 999, "MODIFY v INT NOT NULL": "NULL"}
+    changes |= {"ADD CHECK (v < 50)": 99, "ADD UNIQUE (v)": 1}
     with cluster.client("p1", client.database) as writer, ThreadPoolExecutor() as pool:
         for (change, value), delay in itertools.product(changes.items(), (0, 0.02, 0.05, 0.15)):
             create(client, "t")

@@ -201,14 +201,15 @@ def check_unenforced_foreign_keys(cluster, client):
 @disruptive
 def check_paused_job(cluster, client):
     create(client, "t")
+    query(client, "ALTER TABLE t ADD KEY (v)")
     with cluster.server("s1") as server:
-        query(server, f"ALTER TABLE {client.database}.t ADD KEY in_the_way (v)")
-        refused(client, "ALTER TABLE t ADD w INT DEFAULT 7 FIRST, ADD KEY in_the_way (v)", 1105)
+        query(server, f"CREATE TABLE {client.database}.in_the_way (v INT, FOREIGN KEY (v) REFERENCES t (v))")
+        refused(client, "ALTER TABLE t ADD w INT DEFAULT 7 FIRST, DROP KEY v", 1105)
         job = query(client, "SHOW DDL JOBS")[0][0]
         assert "holds writes" in refused(client, "DELETE FROM t WHERE id = 1", 1205)
         query(client, "SELECT v FROM t")
         refused(client, f"CANCEL DDL JOB {job}", 1235)
-        query(server, f"ALTER TABLE {client.database}.t DROP KEY in_the_way")
+        query(server, f"DROP TABLE {client.database}.in_the_way")
     cluster.shardctl("job", "resume", str(job))
     wait_for("the job", lambda: not query(client, "SHOW DDL JOBS"))
     query(client, "DELETE FROM t WHERE id < 9")

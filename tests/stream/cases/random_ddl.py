@@ -59,7 +59,8 @@ def state(connection, database):
 
 def setup_statements(generator):
     rows = ", ".join(f"({n}, {n}, {n}, 'v{n}', {n})" for n in range(1, 21))
-    flaws = [f"UPDATE t SET {flaw} WHERE id = {generator.randint(2, 20)}" for flaw in generator.sample(FLAWS, 3)]
+    chosen = generator.sample(FLAWS, 3)
+    flaws = [f"UPDATE t SET {flaw} WHERE id = {generator.randint(2, 20)}" for flaw in chosen]
     unique = ["ALTER TABLE t ADD UNIQUE by_c (c)"] if generator.random() < 0.3 else []
     return [f"INSERT INTO t VALUES {rows}", *flaws, *unique]
 
@@ -78,7 +79,8 @@ def compare(cluster, client, reference, sql):
     # With several flaws, which one is found first depends on the order of the rows.
     assert is_refused or bool(error) == bool(expected), f"{sql}: {error} instead of {expected}"
     wanted = state(reference, "reference")
-    assert state(client, client.database) == wanted, f"{sql}: {error}\n{state(client, client.database)}\n{wanted}"
+    found = state(client, client.database)
+    assert found == wanted, f"{sql}: {error}\n{found}\n{wanted}"
     assert not query(client, "SHOW DDL JOBS"), f"{sql}: {error}"
     if is_refused:
         report(f"{sql}: {error}")

@@ -106,8 +106,8 @@ async fn is_for_native_partitions(
         return Ok(false);
     };
     let why = format!(
-        "the statement names partitions of its sharding rule, but {name} is one of PARTITION BY; use separate \
-         statements, or rename the rule's partition with REORGANIZE PARTITION ... ON"
+        "the statement names partitions of its sharding rule, but {name} is one of PARTITION BY; use \
+         separate statements, or rename the rule's partition with REORGANIZE PARTITION ... ON"
     );
     Err(planner.unsupported(why).into())
 }
@@ -213,8 +213,8 @@ async fn reshard(cx: &DdlContext<'_>, table: &Table, plan: &PartitionPlan) -> Dd
         ..OkPacket::default()
     });
     report.warn(
-        "Rows must move between shards, so the new partitions take effect at the cutover of a resharding job; \
-         follow it with SHOW RESHARD JOBS",
+        "Rows must move between shards, so the new partitions take effect at the cutover of a resharding \
+         job; follow it with SHOW RESHARD JOBS",
     );
     Ok(())
 }

@@ -100,6 +100,23 @@ impl AlterRequest<'_> {
         key.any(|key| self.names_column(&key.name) || is_converted(key))
     }
 
+    /// Returns true if the statement changes a sharding key column, and writes it as `table.column`.
+    pub(super) fn qualifies_sharding_key(&self) -> bool {
+        let text = self.text;
+        let is_key = |name: String| {
+            self.table
+                .sharding()
+                .is_some_and(|s| s.key_index(&name).is_some())
+        };
+        let is_table = |name: String| name.is_name(&self.table.name.table);
+        let is_qualified = |parts: &[Token]| {
+            name_of(text.text, parts[0]).is_some_and(is_table)
+                && parts[1].kind == TokenKind::Op(Op::Dot)
+                && name_of(text.text, parts[2]).is_some_and(is_key)
+        };
+        self.names_sharding_key() && text.tokens.windows(3).any(is_qualified)
+    }
+
     /// Returns true if the statement may change a column of a key that no single shard can enforce.
     pub(super) fn names_global_key(&self) -> bool {
         let definition = &self.table.definition;

@@ -11,7 +11,6 @@ use crate::plan::catalog_change::AlteredTableEntry;
 use crate::plan::write_hold::related_tables;
 use crate::plan::{SchemaPlan, Step};
 use catalog::{Capability, SameName, ShardId, Table, TableDefinition};
-use errors::number::ER_WRONG_TABLE_NAME;
 use errors::{ClientError, DdlError};
 use router::plan::ddl::alter_method::{AlterFacts, AlterMethod, ServerAlgorithm};
 use schema::trial_copy::AlteredCopy;
@@ -66,17 +65,13 @@ pub(super) async fn run(
     let catalog = &reservation.catalog;
     let shards = &reservation.scope.shards;
     let first = *shards.first().ok_or_else(router::plan::no_shards)?;
-    let findings = match inspect(cx, request, shards).await {
-        // The empty copy has another name.
-        Err(failure)
-            if failure.server_code() == Some(ER_WRONG_TABLE_NAME)
-                && request.names_sharding_key() =>
-        {
-            let why = "its column is written with the table's name".to_string();
-            return Err(sharding_key_error(request, why).into());
-        }
-        findings => findings?,
-    };
+    // Only the new definition shows whether routing still works, and the copy that yields it has another
+    // name.
+    if request.qualifies_sharding_key() {
+        let why = "its column is written with the table's name".to_string();
+        return Err(sharding_key_error(request, why).into());
+    }
+    let findings = inspect(cx, request, shards).await?;
     let checks_keys = cx.requester.checks_foreign_keys;
     let new = findings
         .altered
@@ -309,7 +304,8 @@ fn without_probe(
     let rows = effect.rows;
     let is_validated =
         findings.tables.len() > 1 && !request.clauses.only_adds_indexes && rows.may_not_fit;
-    let advice = "the server validates a new foreign key by copying the table; foreign_key_checks = 0 skips that";
+    let advice = "the server validates a new foreign key by copying the table; \
+                  foreign_key_checks = 0 skips that";
     Ok(Choice {
         method: AlterMethod::Direct,
         blocks_because: if rows.may_be_orphaned {
