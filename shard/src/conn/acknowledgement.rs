@@ -47,6 +47,15 @@ impl ServerConn {
         self.confirm_commit().await
     }
 
+    /// Fails unless the server logs its commits and a replica has those so far. It must precede any reliance
+    /// on a change whose own response was lost.
+    pub async fn confirm_earlier_commits(&mut self) -> Result<(), ShardError> {
+        if self.has(catalog::Capability::Binlog) {
+            self.run_internal_write("DO 0").await?;
+        }
+        Ok(())
+    }
+
     /// Like [`Self::run`], but never holds back the OK, which therefore proves no commit.
     pub async fn run_unconfirmed(&mut self, text: &str) -> Result<ServerResponse, ShardError> {
         self.put_query(text.as_bytes()).await?;

@@ -1,6 +1,6 @@
 //! A failover during a schema change, and while replicas have yet to apply one.
 
-use crate::harness::cluster::{Cluster, connect, error_of, try_connect};
+use crate::harness::cluster::{Cluster, connect, try_connect};
 use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
@@ -40,11 +40,16 @@ async fn an_interrupted_job_completes(cluster: &Cluster) {
     let first = CREATE.replace("d.t", "d.first");
     run(&mut c, &["CREATE DATABASE d", &first]).await;
     run(&mut primary, &["FLUSH TABLES WITH READ LOCK"]).await;
-    let create = tokio::spawn(async move { error_of(&mut c, CREATE).await });
+    let create = tokio::spawn(async move { c.query_drop(CREATE).await });
     until_waiting(&mut primary, "CREATE TABLE").await;
     cluster.kill_shard("s2");
-    let (_, text) = create.await.unwrap();
-    assert!(text.contains("continues in the background"), "{text}");
+    // The client waits for the failover, unless that takes long.
+    if let Err(error) = create.await.unwrap() {
+        assert!(
+            error.to_string().contains("continues in the background"),
+            "{error}"
+        );
+    }
     until_it_succeeds(cluster, "REPLACE INTO d.t VALUES (1, 1), (101, 1)").await;
 }
 

@@ -87,6 +87,12 @@ pub(crate) async fn prepare(
             cx.interruptible(try_join_all(shards.iter().map(read)))
                 .await??,
         );
+        for shard in job.progress.in_doubt() {
+            // A replica may lack what the checksum shows.
+            let confirm =
+                cx.read_metadata(shard, async |conn| conn.confirm_earlier_commits().await);
+            cx.interruptible(confirm).await??;
+        }
     }
     if job.attempt != JobAttempt::First {
         job.stop_buffering(cx).await?;
@@ -110,6 +116,10 @@ pub(crate) async fn prepare(
         locking,
     };
     job.connections = request.acquire(cx, limit).await?;
+    let in_doubt = job.progress.in_doubt();
+    for prepared in &mut job.connections {
+        prepared.is_in_doubt = in_doubt.contains(&prepared.own.shard);
+    }
     // A hold without a drain starts now, when no transaction has the table.
     job.streamed.held.extend(
         plan.hold
@@ -194,6 +204,7 @@ async fn run_prepared(
     let PreparedConn {
         mut own,
         lock_holders,
+        is_in_doubt,
     } = prepared;
     let sql = statement.sql_for(own.shard);
     let reply = if !lock_holders.is_empty() {
@@ -213,6 +224,14 @@ async fn run_prepared(
     } else {
         run_once(cx, &mut own, sql, cancellation).await
     };
+    // An error may show that the primary has applied it before, but not that a replica has.
+    if is_in_doubt
+        && reply
+            .as_ref()
+            .is_err_and(|failure| failure.server_code().is_some())
+    {
+        own.conn.confirm_earlier_commits().await?;
+    }
     if cx.requester.reads_user_variables && reply.is_ok() {
         cx.report().query_connection = Some(own.conn);
     }

@@ -31,6 +31,8 @@ pub(crate) struct PreparedConn {
     pub own: ShardConn,
     /// Other connections that hold LOCK TABLES, in the order in which a server locks their tables.
     pub lock_holders: Vec<ShardConn>,
+    /// The shard may have applied the statement already.
+    pub is_in_doubt: bool,
 }
 
 /// Returns the base tables among `objects` that a shard has.
@@ -208,7 +210,11 @@ impl LockRequest<'_> {
                 lock_holders = holders;
             }
         }
-        Ok(Some(PreparedConn { own, lock_holders }))
+        Ok(Some(PreparedConn {
+            own,
+            lock_holders,
+            is_in_doubt: false,
+        }))
     }
 }
 
