@@ -105,10 +105,11 @@ impl Reservation {
                     conflict => cx.report().conflict = conflict,
                 }
             }
-            Rejected::Resharding(job, ..) if !can_restart => {
-                if close_window(cx, JobId(*job), WindowsToClose::OfRebuilds).await? {
-                    return Ok(());
-                }
+            Rejected::Resharding(job, ..)
+                if !can_restart
+                    && close_window(cx, JobId(*job), WindowsToClose::OfRebuilds).await? =>
+            {
+                return Ok(());
             }
             _ => {}
         }
