@@ -6,6 +6,7 @@ pub(crate) mod collisions;
 pub(crate) mod commit_wait;
 pub(crate) mod conversion;
 pub(crate) mod copy_stream;
+pub(crate) mod duplicates;
 pub(crate) mod row_count;
 pub(crate) mod row_diff;
 pub(crate) mod setup;

@@ -46,6 +46,7 @@ use meta_client::MetaError;
 use shard::ShardError;
 use shard::commands::ddl_validation::is_data_error;
 use txn::undo::is_killed_by_lock_check;
+use wire::reply::ErrPacket;
 
 const LOCK_CONFLICTS: [u16; 3] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK, ER_LOCK_NOWAIT];
 
@@ -100,6 +101,15 @@ impl ReshardError {
             ),
             is_permanent: true,
             ..self
+        }
+    }
+
+    /// Creates the permanent error that ends a rebuild whose rows a single server would refuse like this.
+    pub(crate) fn for_rows(err: &ErrPacket) -> Self {
+        Self {
+            is_permanent: true,
+            data_error: Some(String::from_utf8_lossy(&err.sqlstate).into_owned()),
+            ..Self::with_code(err.message.clone(), Some(err.code))
         }
     }
 

@@ -21,6 +21,7 @@ mod orphans;
 pub mod ping;
 mod queries;
 mod replication;
+pub mod republication;
 pub mod savepoint;
 mod sequence;
 pub mod session;

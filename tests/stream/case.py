@@ -3,6 +3,7 @@
 `client` uses a new database, `client.database`. Afterwards the replica must have the same one.
 """
 import importlib
+from contextlib import contextmanager
 from pathlib import Path
 
 import pymysql
@@ -24,6 +25,20 @@ def refused(connection, sql, code):
         assert error.args[0] == code, f"{sql}: {error}"
         return error.args[1]
     raise AssertionError(f"{sql} has succeeded")
+
+
+@contextmanager
+def rebuilding(cluster):
+    """Makes every table count as large, so that ALTER TABLE rebuilds it online where it can."""
+    # On a busy machine, a debug build may never manage a cutover in the default second.
+    settings = {"online_ddl_rows_min": (0, 10_000), "online_ddl_pause_ms_max": (5_000, 1_000)}
+    for name, (value, _) in settings.items():
+        cluster.shardctl("settings", "set", name, str(value))
+    try:
+        yield
+    finally:
+        for name, (_, default) in settings.items():
+            cluster.shardctl("settings", "set", name, str(default))
 
 
 def all_cases():

@@ -119,12 +119,6 @@ area! {
         "{table} was rebuilt online; shardctl reshard rollback {job} reverts that until the rollback window \
          closes or the table's schema changes again";
 
-    /// The table has its new definition, but a unique key has duplicates on different shards, and later
-    /// writes do not fit the old definition.
-    RebuildNotRolledBack { why: String, table: String, job: u64 } = ER_DUP_ENTRY, Mistake, No:
-        "{why}. {table} keeps its new definition, because job {job} cannot be rolled back; run shardctl \
-         reshard finish {job}, remove the duplicates, then run shardctl index rebuild {table}";
-
     /// Without strict mode, IDs that do not fit the new type would be truncated, possibly to the same value
     /// on different shards.
     IdsMayBeTruncated { table: String, column: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -134,10 +128,9 @@ area! {
     /// The name cannot be used for a database, because it has a special meaning in grants.
     DatabaseName { why: String } = ER_WRONG_DB_NAME, Mistake, No: "Incorrect database name: {why}";
 
-    /// Each shard would number its existing rows independently. A sharded table would get duplicate IDs, and
-    /// the copies of a reference table could get different IDs for the same row.
-    AddAutoIncrement { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
-        "ALTER TABLE {table}: every shard would number its rows from 1; create a new table with the \
+    /// The existing rows would get the same ID on different shards, or different IDs in copies of the table.
+    AddAutoIncrement { table: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ALTER TABLE {table}: its rows cannot be numbered, because {why}; create a new table with the \
          AUTO_INCREMENT column, fill it with INSERT ... SELECT, and swap the tables with RENAME TABLE";
 
     /// A note, not an error. A write of the key's values also changes an index entry, usually on another

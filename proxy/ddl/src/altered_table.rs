@@ -2,13 +2,12 @@
 
 use crate::failure::DdlResult;
 use crate::plan::catalog_change::DeclaredKeys;
-use catalog::definition::UniqueKey;
-use catalog::global_index::{GlobalIndex, Uniqueness};
+use catalog::global_index::GlobalIndex;
 use catalog::{Catalog, Placement, Table, TableDefinition};
-use errors::DdlError;
-use schema::definition_change::DefinitionChange;
+use errors::{DdlError, RuleObstacle};
 use schema::global_index::alter::{Alteration, unenforceable_keys};
 use schema::key;
+use sql::ddl::AlterAction;
 
 /// A table and a statement on it.
 #[derive(Clone, Copy)]
@@ -42,21 +41,18 @@ impl AlteredTable<'_> {
 
     /// Fails if `new` has a unique key that neither its shards nor a global index can enforce.
     pub(crate) fn check_keys(&self, catalog: &Catalog, new: &Table) -> DdlResult {
-        match unenforceable_keys(catalog, &self.renamed(), new).pop() {
+        let mut obstacles = unenforceable_keys(catalog, &self.renamed(), new);
+        if self.change.actions.contains(&AlterAction::AddAutoIncrement) {
+            // The shards generate different ids.
+            obstacles.retain(|(_, why)| !matches!(why, RuleObstacle::UnverifiedIds { .. }));
+        }
+        match obstacles.pop() {
             None => Ok(()),
             Some((_, why)) => {
                 let table = new.name.to_string();
                 Err(DdlError::UnsupportedUniqueKey { table, why }.into())
             }
         }
-    }
-
-    /// Returns true if rows on different shards may be equal in a unique key of `new`.
-    pub(crate) fn may_collide(&self, new: &Table, change: &DefinitionChange<'_>) -> bool {
-        let is_enforced = |key: &&UniqueKey| self.old.uniqueness(key) != Uniqueness::Trusted;
-        let old = self.old.definition.unique_keys.iter().filter(is_enforced);
-        let mut keys = new.indexed_keys();
-        keys.any(|new| !old.clone().any(|old| change.implies(old, new)))
     }
 }
 

@@ -53,6 +53,8 @@ pub(crate) enum Step {
     CopyCollation(ShardId),
     /// Checks that every row has a value in a column that becomes AUTO_INCREMENT.
     CheckIds(String),
+    /// Sorts the rows of a table without a primary key, so that replicas number them as their primary does.
+    SortRows,
     /// Checks that the rows of all shards fit the new definition.
     Validate(alter::RowValidation),
     /// Drops global indexes, given by their tables; writers search all shards until they are rebuilt.
@@ -80,6 +82,8 @@ pub(crate) enum Step {
     Fill,
     /// Gives the catalog and the change stream the change, while the job goes on.
     Publish,
+    /// Replaces the table's rows for the consumers of the change stream, which have numbered them otherwise.
+    RepublishRows,
     /// Fills the table's new global indexes. With `before`, that proves the keys unique, and the inverse
     /// gives the catalog this definition back.
     BuildIndexes {
@@ -106,7 +110,11 @@ impl Step {
     pub(crate) fn has_inverse(&self) -> bool {
         match self {
             Step::Execute(statement) => statement.inverse.is_some(),
-            Step::Publish | Step::DeleteRows | Step::PublishPartitions | Step::Finish => false,
+            Step::Publish
+            | Step::RepublishRows
+            | Step::DeleteRows
+            | Step::PublishPartitions
+            | Step::Finish => false,
             _ => true,
         }
     }

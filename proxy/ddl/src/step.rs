@@ -10,6 +10,7 @@ pub(crate) mod execution;
 mod expiry;
 pub(crate) mod global_indexes;
 mod inverse;
+mod new_ids;
 pub(crate) mod partition_rows;
 mod partitions;
 pub(crate) mod publication;
@@ -69,6 +70,8 @@ fn future_of<'a>(
         Step::GrantDatabase(name) => databases::grant(cx, job, name).boxed_local(),
         Step::CopyCollation(source) => databases::copy_collation(cx, job, *source).boxed_local(),
         Step::CheckIds(column) => validation::check_ids(cx, job, column).boxed_local(),
+        Step::SortRows => new_ids::sort_rows(cx, job).boxed_local(),
+        Step::RepublishRows => new_ids::republish_rows(cx, job, after).boxed_local(),
         Step::Validate(rows) => validation::validate(cx, job, rows).boxed_local(),
         Step::DetachIndexes { table, indexes } => {
             global_indexes::detach(cx, job, table, indexes).boxed_local()

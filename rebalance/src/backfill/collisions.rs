@@ -3,7 +3,9 @@
 
 use crate::ReshardError;
 use crate::backfill::copy_stream::{CopyStream, SharedState, StreamStates};
+use crate::backfill::duplicates;
 use crate::backfill::row_diff::Mismatch;
+use crate::server::connections::{Role, ShardConns};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -34,6 +36,29 @@ pub(crate) async fn check(
                     catch_up(shared, streams).await?
                 }
                 Err(e) => return Err(e),
+            }
+        }
+    }
+    check_across_shards(shared, streams, mismatches).await
+}
+
+/// Like [`check`], for the rows that collide with one on another shard.
+pub(crate) async fn check_across_shards(
+    shared: &SharedState,
+    streams: &StreamStates,
+    mismatches: &BTreeSet<Mismatch>,
+) -> Result<(), ReshardError> {
+    let mut conns = ShardConns::new(shared.servers.clone(), Role::RepairRead);
+    let with_table = |(n, row): &'_ Mismatch| Some((shared.tables.get(*n)?, row.clone()));
+    let suspects = mismatches.iter().filter_map(with_table);
+    let suspects = suspects.filter(|(table, _)| table.unproven_keys.is_some());
+    for (table, row) in suspects.take(EXAMINED_MAX) {
+        for refusals in 1..=REFUSALS {
+            let found = duplicates::find(&mut conns, table, &table.targets, &row).await?;
+            match found.into_iter().next() {
+                None => break,
+                Some(_) if refusals < REFUSALS => catch_up(shared, streams).await?,
+                Some(duplicate) => return Err(duplicate.error),
             }
         }
     }

@@ -3,6 +3,7 @@
 
 use crate::ReshardError;
 use crate::backfill::conversion::SourceRows;
+use crate::backfill::duplicates;
 use crate::model::moving_table::MovingTable;
 use crate::server::connections::ShardConns;
 use catalog::{Placement, ShardId};
@@ -79,14 +80,27 @@ pub(crate) struct RowDiff<'d> {
 }
 
 impl<'d> RowDiff<'d> {
+    /// Returns the shards whose shadow tables get the rows of the sources.
+    fn targets(&self) -> &'d [ShardId] {
+        if self.table.is_local() {
+            self.sources
+        } else {
+            &self.table.targets
+        }
+    }
+
+    /// Returns the mismatches that are [`duplicates`], by the rows that match a condition.
+    pub(crate) async fn duplicates(&mut self, rows: &str) -> Result<Vec<Mismatch>, ReshardError> {
+        let targets = self.targets();
+        let found = duplicates::find(self.conns, self.table, targets, rows).await?;
+        let mismatches = found.into_iter().map(|one| (self.table_index, one.row));
+        Ok(mismatches.collect())
+    }
+
     /// Returns the checksums of the rows that match a condition.
     pub(crate) async fn checksums(&mut self, rows: &str) -> Result<Checksums, ReshardError> {
         let table = self.table;
-        let targets = if table.is_local() {
-            self.sources
-        } else {
-            &table.targets
-        };
+        let targets = self.targets();
         let expected = table.verified_rows(rows);
         Ok(Checksums {
             serving: self
@@ -192,7 +206,9 @@ impl<'d> RowDiff<'d> {
         rows: &str,
     ) -> Result<BTreeSet<Mismatch>, ReshardError> {
         let checksums = self.checksums(rows).await?;
-        self.list(rows, &checksums).await
+        let mut mismatches = self.list(rows, &checksums).await?;
+        mismatches.extend(self.duplicates(rows).await?);
+        Ok(mismatches)
     }
 
     /// Returns those of any number of rows, each given as a condition, that differ.

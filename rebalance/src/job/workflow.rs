@@ -2,6 +2,7 @@
 
 use crate::ReshardError;
 use crate::backfill::checkpoint::Checkpoint;
+use crate::backfill::collisions;
 use crate::backfill::copy_stream::{
     CopyStream, SharedState, StreamStates, check_streams, mismatches_of,
 };
@@ -424,6 +425,9 @@ impl<'c> Workflow<'c> {
         let mut verifier = Verifier::new(shared.clone());
         verifier.connect().await?;
         self.mismatches = verifier.recheck(&self.mismatches).await?;
+        let mut suspects = self.mismatches.clone();
+        suspects.extend(mismatches_of(&self.streams));
+        collisions::check_across_shards(&shared, &self.streams, &suspects).await?;
         let ready = Cutover::open(&cx.servers, &cx.peers, &self.plan, &shared, &self.streams);
         let mut cutover = ready.await?;
         cutover.check_servers().await?;

@@ -11,10 +11,14 @@ use bulk::{TableScan, large_column_bytes};
 use catalog::definition::{Column, ForeignKey, TableDefinition, Trigger, UniqueKey};
 use catalog::foreign_key_rule::ForeignKeyChanges;
 use catalog::object_move::{ObjectDefinition, ObjectMove, ObjectMoves};
-use catalog::reshard::TableMove;
-use catalog::{Catalog, CutoverSide, JobId, Placement, SameName, ShardId, TableId, TableName};
+use catalog::reshard::{Conversion, TableMove};
+use catalog::{
+    Catalog, CutoverSide, JobId, Placement, SameName, ShardId, Table, TableId, TableName,
+};
+use router::plan::global_keys::{GlobalKeys, KeyEnforcement};
 use sql::ident::quote_name;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 /// A table whose rows are copied.
 #[derive(Debug, Clone)]
@@ -41,6 +45,8 @@ pub(crate) struct MovingTable {
     pub cross_engine: Option<CrossEngine>,
     /// Set if the table is rebuilt. `columns`, `selected` and `fingerprint` then refer to the shadow table.
     pub conversion: Option<RowConversion>,
+    /// The unique keys of the shadow table that must be proved across shards, if there are any.
+    pub unproven_keys: Option<Arc<GlobalKeys>>,
     /// Positions of the sharding key columns in `columns`.
     pub sharding_columns: Vec<usize>,
     /// The serving placement.
@@ -182,6 +188,40 @@ fn stored_columns(columns: &[Column], is_cross_engine: bool) -> (Vec<&str>, Stri
     (stored.map(|c| c.name.as_str()).collect(), list.join(", "))
 }
 
+/// Describes the keys that a rebuild must prove, as the only global ones of the table under `placement`.
+fn unproven_keys(
+    catalog: &Catalog,
+    table: &Table,
+    conversion: &Conversion,
+    placement: &Placement,
+) -> Result<Option<Arc<GlobalKeys>>, String> {
+    let names = &conversion.unproven_keys;
+    if names.is_empty() {
+        return Ok(None);
+    }
+    let mut definition = TableDefinition::clone(&conversion.after);
+    let keys = &mut definition.unique_keys;
+    keys.retain(|key| key.name == "PRIMARY" || names.contains(&key.name));
+    let shadow = Table {
+        placement: placement.clone(),
+        auto_increment: None,
+        definition: definition.into(),
+        options: Arc::default(),
+        ..table.clone()
+    };
+    let mut all = GlobalKeys::of(catalog, &Arc::new(shadow)).map_err(|why| why.to_string())?;
+    if let Some(all) = &mut all {
+        for key in &mut Arc::make_mut(all).keys {
+            key.enforcement = if names.contains(&key.name) {
+                KeyEnforcement::Scan
+            } else {
+                KeyEnforcement::None
+            };
+        }
+    }
+    Ok(all)
+}
+
 /// Describes one table's move, given the serving layout and the joining shards. Fails if it cannot be copied.
 pub(crate) fn moving_table(
     catalog: &Catalog,
@@ -239,6 +279,10 @@ pub(crate) fn moving_table(
         has_loose_key: has_loose_key(&from, definition),
         cross_engine,
         conversion: None,
+        unproven_keys: match moved.conversion().filter(|_| !is_rollback) {
+            Some(conversion) => unproven_keys(catalog, table, conversion, &to).map_err(of)?,
+            None => None,
+        },
         sharding_columns: sharding_columns(&to, &stored).map_err(of)?,
         foreign_keys: definition.foreign_keys.clone(),
         target_keys: foreign_key_changes.enforced(&definition.foreign_keys, target),

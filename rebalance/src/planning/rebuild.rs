@@ -1,7 +1,6 @@
 //! Plans an online rebuild: the resharding job that applies an ALTER TABLE.
 
 use catalog::definition::{ForeignKey, TableDefinition};
-use catalog::global_index::Uniqueness;
 use catalog::reshard::{
     Conversion, Goal, NewReshard, Rebuild, ReshardLimits, ReshardMethod, TableMove,
 };
@@ -23,8 +22,6 @@ const CONVERSION_MODES: [&str; 6] = [
     "TIME_ROUND_FRACTIONAL",
     "TIME_TRUNCATE_FRACTIONAL",
 ];
-/// The least rollback window, in seconds, of a job that must be rolled back if an index build fails.
-const INDEX_CHECK_WINDOW_S: u64 = 7 * 24 * 3600;
 
 /// An ALTER TABLE, and what a server has said about it.
 pub struct RebuildRequest<'a> {
@@ -78,8 +75,9 @@ pub fn plan_rebuild(
         placement,
         ..request.altered.clone()
     };
-    let needs_index_check =
-        needs_index_check(catalog, &request, &altered, &change).map_err(RebuildRefusal)?;
+    if let Some((_, why)) = unenforceable_keys(catalog, request.renamed, &altered).first() {
+        return Err(RebuildRefusal(why.to_string()));
+    }
     let modes = CONVERSION_MODES
         .into_iter()
         .filter(|m| request.sql_mode.contains(m));
@@ -100,7 +98,8 @@ pub fn plan_rebuild(
             .map(str::to_string),
         moves_rows,
         is_reversible: change.is_reversible(),
-        needs_index_check,
+        unproven_keys: change.unproven_keys(table, &altered),
+        needs_index_check: false,
         streamed: Vec::new(),
     };
     let mut placement = TableRecord::from(&altered).placement;
@@ -115,7 +114,6 @@ pub fn plan_rebuild(
         ..TableMove::in_place(table)
     }];
     tables.extend(connected_tables(catalog, &table.name));
-    let window_s = catalog.integer_setting("online_ddl_rollback_window_s");
     Ok(NewReshard {
         text: request.statement.to_string(),
         tables,
@@ -131,11 +129,7 @@ pub fn plan_rebuild(
         limits: ReshardLimits {
             rows_per_second: catalog.integer_setting("online_ddl_rows_per_second"),
             pause_ms_max: catalog.integer_setting("online_ddl_pause_ms_max") as u32,
-            rollback_window_s: window_s.max(if needs_index_check {
-                INDEX_CHECK_WINDOW_S
-            } else {
-                0
-            }),
+            rollback_window_s: catalog.integer_setting("online_ddl_rollback_window_s"),
             ..ReshardLimits::default()
         },
     })
@@ -263,29 +257,6 @@ fn check_session(
         Err("each shard would compute its own default values")
     } else {
         Ok(())
-    }
-}
-
-/// Returns true if rows on different shards may be equal in a key of the `altered` table. Fails if that could
-/// not be found out, or not be taken back.
-fn needs_index_check(
-    catalog: &Catalog,
-    request: &RebuildRequest<'_>,
-    altered: &Table,
-    change: &DefinitionChange<'_>,
-) -> Result<bool, String> {
-    if let Some((_, why)) = unenforceable_keys(catalog, request.renamed, altered).first() {
-        return Err(why.to_string());
-    }
-    let old = request.table.definition.unique_keys.iter();
-    let old = old.filter(|key| request.table.uniqueness(key) != Uniqueness::Trusted);
-    let mut keys = altered.indexed_keys();
-    match keys.find(|new| !old.clone().any(|old| change.implies(old, new))) {
-        Some(key) if !change.is_reversible() => Err(format!(
-            "the global index of {} could only be checked after an irreversible change",
-            key.name
-        )),
-        found => Ok(found.is_some()),
     }
 }
 

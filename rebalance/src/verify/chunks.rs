@@ -158,7 +158,9 @@ impl<'c> TableComparison<'c> {
         chunk: KeyRange,
     ) -> Result<(u64, BTreeSet<Mismatch>), ReshardError> {
         let mut count = None;
-        let mut mismatches = BTreeSet::new();
+        let key = &self.table.key;
+        let all = key.between(chunk.low.as_deref(), chunk.high.as_deref());
+        let mut mismatches = BTreeSet::from_iter(self.diff().duplicates(&all).await?);
         let mut ranges = vec![chunk];
         while let Some(range) = ranges.pop() {
             let rows = self

@@ -2,9 +2,10 @@
 //! lose information.
 
 use crate::collation_weights::charset_of;
-use catalog::SameName;
 use catalog::column_type::TypeParts;
 use catalog::definition::{Column, Generated, IndexedColumn, TableDefinition, UniqueKey};
+use catalog::global_index::Uniqueness;
+use catalog::{SameName, Table};
 use router::StatementFlags;
 use sql::ddl::AlterAction;
 use sql::ident::quote_name;
@@ -213,6 +214,15 @@ impl<'d> DefinitionChange<'d> {
                 .iter()
                 .any(|old| self.implies(old, new))
         })
+    }
+
+    /// Returns the names of the global unique keys of `new` in which rows of `old` may be equal.
+    pub fn unproven_keys(&self, old: &Table, new: &Table) -> Vec<String> {
+        let is_enforced = |key: &&UniqueKey| old.uniqueness(key) != Uniqueness::Trusted;
+        let enforced = old.definition.unique_keys.iter().filter(is_enforced);
+        let keys = new.indexed_keys();
+        let unproven = keys.filter(|new| !enforced.clone().any(|old| self.implies(old, new)));
+        unproven.map(|key| key.name.clone()).collect()
     }
 
     /// Returns true if rows that differ in the `old` key also differ in the `new` one.

@@ -118,6 +118,18 @@ impl ServerConn {
         Ok(!self.rows_of(&sql).await?.is_empty())
     }
 
+    /// Lets the session copy rows whose values the current settings would reject.
+    pub(super) async fn accept_existing_values(&mut self) -> Result<(), ShardError> {
+        self.set_session(
+            "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00'",
+        )
+        .await?;
+        if self.version.contains("MariaDB") {
+            self.set_session("check_constraint_checks = 0").await?;
+        }
+        Ok(())
+    }
+
     /// Copies a table's rows for a validation. `columns` has the name of each column in the table and in the
     /// copy. The connection must be closed afterwards, because it may no longer write the binlog.
     pub async fn fill_copy(
@@ -136,14 +148,7 @@ impl ServerConn {
             self.run("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
                 .await?;
         }
-        // Existing rows may hold values that the current settings would reject.
-        self.set_session(
-            "sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00'",
-        )
-        .await?;
-        if self.version.contains("MariaDB") {
-            self.set_session("check_constraint_checks = 0").await?;
-        }
+        self.accept_existing_values().await?;
         let sql = format!(
             "INSERT INTO {} ({}) SELECT {} FROM {}",
             copy.quoted(),

@@ -289,8 +289,7 @@ async fn a_refused_create_or_replace_leaves_no_job() {
     assert_eq!(shown(&mut c, "SELECT id FROM kept").await, "1");
     let again = [
         "DROP TABLE kept",
-        // As on MariaDB, a failed replacement has dropped the old table.
-        "CREATE TABLE native (id INT)",
+        "DROP TABLE native",
         "CREATE OR REPLACE TABLE missing (id INT)",
     ];
     run(&mut c, &again).await;

@@ -208,13 +208,20 @@ async fn existing_ids_cannot_be_declared_unique() {
         "ALTER TABLE o ADD UNIQUE KEY (id)",
         "CREATE UNIQUE INDEX u ON o (id)",
         "ALTER TABLE o MODIFY id INT AUTO_INCREMENT PRIMARY KEY",
-        "ALTER TABLE e ADD COLUMN id INT AUTO_INCREMENT PRIMARY KEY",
-        // Each shard would number its rows from 1.
-        "ALTER TABLE e ADD COLUMN (n INT, id INT AUTO_INCREMENT), ADD KEY (id)",
+        // Its copies could number their rows differently.
         "ALTER TABLE r ADD COLUMN id INT AUTO_INCREMENT PRIMARY KEY",
     ] {
         assert_eq!(error_of(&mut c, sql).await.0, 1235, "{sql}");
     }
+    for sql in [
+        "INSERT INTO e VALUES (1), (2), (3), (4), (5), (6)",
+        "ALTER TABLE e ADD COLUMN id INT AUTO_INCREMENT PRIMARY KEY",
+        "INSERT INTO e (tenant) VALUES (1), (2)",
+    ] {
+        c.query_drop(sql).await.unwrap();
+    }
+    let ids = c.query_first("SELECT COUNT(DISTINCT id) FROM e").await;
+    assert_eq!(ids.unwrap(), Some(8));
     c.query_drop(format!("DROP DATABASE {db}")).await.unwrap();
 }
 

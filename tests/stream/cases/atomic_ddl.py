@@ -26,6 +26,60 @@ def check_collision_across_shards_keeps_the_unique_key(cluster, client):
     query(client, "INSERT INTO t VALUES (3, 'b')")
 
 
+def check_rebuild_proves_its_keys_first(cluster, client):
+    """Nothing can take back the dropped column, so the collision must be found before the cutover."""
+    run(client, f"""CREATE TABLE t (id INT PRIMARY KEY, n INT, mail CHAR(9) COLLATE utf8mb4_bin UNIQUE) {LISTED};
+        INSERT INTO t VALUES (1, 1, 'a'), (2, 2, 'A')""")
+    before = definition(client, "t")
+    alter = "ALTER TABLE t DROP n, MODIFY mail CHAR(9) COLLATE utf8mb4_general_ci, LOCK = NONE"
+    refused(client, alter, 1062)
+    query(client, "DELETE FROM t WHERE id = 2")
+    with cluster.client("p1", client.database) as other, ThreadPoolExecutor() as pool:
+        query(other, "SET shardwright_online_ddl = postpone")
+        postponed = pool.submit(refused, other, alter, 1062)
+
+        def verified_jobs():
+            jobs = json.loads(cluster.shardctl("reshard", "status", "--output", "json").stdout)
+            return [job["job"] for job in jobs if job["stage"].startswith("ready")]
+
+        (job,) = wait_for("the verification", verified_jobs)
+        query(client, "INSERT INTO t VALUES (2, 2, 'A')")
+        cluster.shardctl("reshard", "cutover", "--no-wait", "--yes", str(job))
+        postponed.result()
+    assert definition(client, "t") == before
+    query(client, "UPDATE t SET mail = 'b' WHERE id = 2")
+    query(client, alter)
+    refused(client, "INSERT INTO t VALUES (4, 'A')", 1062)
+
+
+def check_rebuild_keeps_the_replicas_indexes(cluster, client):
+    create(client, "r", "SHARD BY REFERENCE")
+    run(client, f"""CREATE TABLE t (id INT PRIMARY KEY, v INT, w INT, FOREIGN KEY (v) REFERENCES r (id)) {HASHED};
+        ALTER TABLE t MODIFY w BIGINT, LOCK = NONE;
+        ALTER TABLE t ADD KEY vw (v, w)""")
+
+
+def check_id_can_be_added(cluster, client):
+    """The replica gets the shards' ids, also where its own numbering would break a unique key."""
+    count = 12_000
+    rows = ", ".join(f"({n * 7 % count}, 'v{n}')" for n in range(count))
+    add = "ADD id INT AUTO_INCREMENT PRIMARY KEY"
+    tables = {
+        "keyless": ("", "SHARD BY HASH (k)", f"{add} FIRST"),
+        "hidden": ("", "SHARD BY HASH (k)", f"{add} INVISIBLE"),
+        "unsharded": ("", "", add),
+        "keyed": ("PRIMARY KEY", "SHARD BY HASH (k)", f"DROP PRIMARY KEY, ADD UNIQUE (k), {add}"),
+        "copied": ("PRIMARY KEY", "SHARD BY REFERENCE", f"DROP PRIMARY KEY, {add}"),
+    }
+    for name, (key, rule, change) in tables.items():
+        run(client, f"""CREATE TABLE {name} (k INT {key}, v TEXT, g INT AS (k + 1)) {rule};
+            INSERT INTO {name} (k, v) VALUES {rows};
+            ALTER TABLE {name} {change};
+            INSERT INTO {name} (k, v) VALUES (-1, 'new'), (-2, 'new');
+            UPDATE {name} SET v = CONCAT(v, id) WHERE k < 100""")
+        assert query(client, f"SELECT COUNT(DISTINCT id), COUNT(*) FROM {name}") == ((count + 2, count + 2),)
+
+
 def check_failed_drop_keeps_all_tables(cluster, client):
     create(client, "a")
     create(client, "b")

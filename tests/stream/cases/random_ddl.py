@@ -6,13 +6,17 @@ import os
 import random
 import re
 from collections import Counter
+from contextlib import contextmanager, nullcontext
 
 import pymysql
 
 from large_cluster import query, report
+from stream.case import rebuilding
 
 STATEMENTS_PER_TABLE = 6
 REFUSED = (1235, 1846)
+# With several flaws, which one is found first depends on the order of the rows.
+DATA_ERRORS = {1048, 1062, 1138, 1264, 1265, 1406, 3819, 4025}
 COLUMNS = "id INT NOT NULL PRIMARY KEY, a INT, b INT, c VARCHAR(20) COLLATE utf8mb4_bin, d INT, KEY by_d (d)"
 RULES = ("SHARD BY HASH (id)", "SHARD BY HASH (id)", "SHARD BY HASH (id)", "SHARD BY REFERENCE", "")
 CLAUSES = (
@@ -71,13 +75,16 @@ def random_alter(generator, number):
     return f"ALTER TABLE t {', '.join(clauses)}"
 
 
-def compare(cluster, client, reference, sql):
+def kind_of(error):
+    return error and ("data" if error[0] in DATA_ERRORS else error[0])
+
+
+def compare(client, reference, sql):
     """Runs a statement on both sides, and returns its kind of outcome."""
     error = attempt(client, sql)
     is_refused = error and error[0] in REFUSED
     expected = None if is_refused else attempt(reference, sql)
-    # With several flaws, which one is found first depends on the order of the rows.
-    assert is_refused or bool(error) == bool(expected), f"{sql}: {error} instead of {expected}"
+    assert is_refused or kind_of(error) == kind_of(expected), f"{sql}: {error} instead of {expected}"
     wanted = state(reference, "reference")
     found = state(client, client.database)
     assert found == wanted, f"{sql}: {error}\n{found}\n{wanted}"
@@ -87,23 +94,30 @@ def compare(cluster, client, reference, sql):
     return "refused" if is_refused else "failed" if error else "succeeded"
 
 
-def check_alter(cluster, client):
-    count = int(os.environ.get("SHARDWRIGHT_DDL_STATEMENTS", 300))
-    generator = random.Random(int(os.environ.get("SHARDWRIGHT_SEED", 1)))
-    outcomes = Counter()
+@contextmanager
+def reference_server(cluster):
     with cluster.replica.connect() as reference:
         for sql in ("SET sql_log_bin = 0", "DROP DATABASE IF EXISTS reference", "CREATE DATABASE reference"):
             query(reference, sql)
         query(reference, "USE reference")
-        for number in range(count):
-            if number % STATEMENTS_PER_TABLE == 0:
-                setup = setup_statements(generator)
-                for connection, rule in ((client, generator.choice(RULES)), (reference, "")):
-                    for sql in ("DROP TABLE IF EXISTS t", f"CREATE TABLE t ({COLUMNS}) {rule}", *setup):
-                        query(connection, sql)
-            outcomes[compare(cluster, client, reference, random_alter(generator, number))] += 1
-            if (number + 1) % STATEMENTS_PER_TABLE == 0:
-                cluster.replica.compare(client.database)
+        yield reference
         query(reference, "DROP DATABASE reference")
+
+
+def check_alter(cluster, client):
+    count = int(os.environ.get("SHARDWRIGHT_DDL_STATEMENTS", 300))
+    generator = random.Random(int(os.environ.get("SHARDWRIGHT_SEED", 1)))
+    outcomes = Counter()
+    with reference_server(cluster) as reference:
+        for first in range(0, count, STATEMENTS_PER_TABLE):
+            setup = setup_statements(generator)
+            for connection, rule in ((client, generator.choice(RULES)), (reference, "")):
+                for sql in ("DROP TABLE IF EXISTS t", f"CREATE TABLE t ({COLUMNS}) {rule}", *setup):
+                    query(connection, sql)
+            is_large = first // STATEMENTS_PER_TABLE % 3 == 1
+            with rebuilding(cluster) if is_large else nullcontext():
+                for number in range(first, first + STATEMENTS_PER_TABLE):
+                    outcomes[compare(client, reference, random_alter(generator, number))] += 1
+            cluster.replica.compare(client.database)
     report(f"outcomes: {dict(outcomes)}")
     assert outcomes["failed"] and outcomes["succeeded"] > outcomes["refused"], outcomes

@@ -4,6 +4,7 @@ mod system_rows;
 
 use crate::entry::{BinlogEntry, BinlogEntryKind};
 use crate::spool::RowSpool;
+use shard::commands::republication::REPUBLICATION_SAVEPOINT;
 use shard::commands::stream_markers::ended_step;
 use std::collections::BTreeMap;
 use system_rows::SystemChanges;
@@ -170,6 +171,9 @@ impl OpenEntry {
         if let Some(name) = text.strip_prefix(b"SAVEPOINT ").map(unquoted) {
             if let Some(step) = ended_step(name.as_bytes()) {
                 self.rows.end_step(step);
+            }
+            if name == REPUBLICATION_SAVEPOINT {
+                self.rows.truncate(0)?;
             }
             let savepoint = Savepoint {
                 rows: self.rows.len(),

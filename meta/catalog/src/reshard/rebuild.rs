@@ -42,7 +42,10 @@ pub struct Conversion {
     pub moves_rows: bool,
     /// True if the new rows can be converted back without loss.
     pub is_reversible: bool,
-    /// True if only the build of a global index after the cutover can show that a key is unique.
+    /// The unique keys in which rows on different shards may be equal. The job proves them before its cutover.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unproven_keys: Vec<String>,
+    /// True for a job of a catalog format before 11 that leaves that proof to the build of a global index.
     pub needs_index_check: bool,
     /// What the change stream gets at the cutover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -42,6 +42,8 @@ pub(crate) struct TableAlteration<'a> {
     pub new_parents: Vec<TableName>,
     /// The columns that become AUTO_INCREMENT.
     pub new_ids: Vec<String>,
+    /// The statement adds an AUTO_INCREMENT column.
+    pub adds_id: bool,
     /// The index tables whose entries may no longer match their rows.
     pub outdated_indexes: Vec<String>,
     pub sequence: SequenceChange,
@@ -149,15 +151,22 @@ impl DdlPlanner<'_> {
             plan.push(Step::Validate(validation));
             statement.batches = self.first_alone(&plan.scope);
         }
+        if statement.interleaves_ids && alter.table.definition.lacks_primary_key() {
+            plan.push(Step::SortRows);
+        }
         plan.execute(statement);
         if alter.sequence != SequenceChange::None {
             let may_lower = alter.sequence == SequenceChange::MayLower;
             plan.push(Step::AdjustSequence { may_lower });
         }
+        let republishes = alter.adds_id && self.catalog.is_streaming();
+        if republishes || alter.rows.needs_index && !is_reversible {
+            plan.push(Step::Publish);
+        }
+        if republishes {
+            plan.push(Step::RepublishRows);
+        }
         if alter.rows.needs_index {
-            if !is_reversible {
-                plan.push(Step::Publish);
-            }
             let before = is_reversible.then(|| alter.table.definition.clone());
             plan.push(Step::BuildIndexes { before });
         }
@@ -184,6 +193,7 @@ impl DdlPlanner<'_> {
             evidence: AppliedEvidence::Definition(alter.table.name.clone()),
             resend: alter.resend,
             inverse,
+            interleaves_ids: alter.adds_id && alter.table.sharding().is_some(),
             reply: match alter.table.placement {
                 Placement::Reference => ClientReply::First,
                 _ => ClientReply::Sum,

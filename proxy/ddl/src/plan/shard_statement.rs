@@ -19,6 +19,8 @@ pub(crate) struct ShardStatement {
     pub ignored_error: Option<u16>,
     pub inverse: Option<Inverse>,
     pub reply: ClientReply,
+    /// The statement generates AUTO_INCREMENT values, which must differ between the shards.
+    pub interleaves_ids: bool,
 }
 
 /// The account that runs a statement.
@@ -104,6 +106,7 @@ impl ShardStatement {
             ignored_error: None,
             inverse: None,
             reply: ClientReply::First,
+            interleaves_ids: false,
         }
     }
 
@@ -118,6 +121,16 @@ impl ShardStatement {
 
     pub(crate) fn shards(&self) -> Vec<ShardId> {
         self.batches.concat()
+    }
+
+    /// Returns the session variable assignments that the statement needs on a shard.
+    pub(crate) fn settings_for(&self, shard: ShardId) -> Option<String> {
+        let shards = self.interleaves_ids.then(|| self.shards())?;
+        let offset = 1 + shards.iter().position(|other| *other == shard)?;
+        let increment = shards.len();
+        Some(format!(
+            "auto_increment_increment = {increment}, auto_increment_offset = {offset}"
+        ))
     }
 
     pub(crate) fn sql_for(&self, shard: ShardId) -> &str {

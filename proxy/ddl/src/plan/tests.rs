@@ -124,6 +124,7 @@ fn alterations(planner: DdlPlanner<'_>) -> Vec<Example> {
             rows,
             new_parents: Vec::new(),
             new_ids: Vec::new(),
+            adds_id: sql.contains("AUTO_INCREMENT"),
             outdated_indexes: Vec::new(),
             sequence: SequenceChange::None,
             resend: Resend::Safe,
@@ -158,6 +159,12 @@ fn alterations(planner: DdlPlanner<'_>) -> Vec<Example> {
         ),
         alter(
             "ALTER TABLE a MODIFY v TINYINT",
+            AlterMethod::Small,
+            narrowing,
+            false,
+        ),
+        alter(
+            "ALTER TABLE a ADD n INT AUTO_INCREMENT PRIMARY KEY",
             AlterMethod::Small,
             narrowing,
             false,

@@ -9,9 +9,11 @@ use crate::failure::DdlResult;
 use crate::job::reservation::Reservation;
 use crate::plan::TableSpread;
 use crate::plan::catalog_change::{DeclaredKeys, NewTableEntry};
+use crate::plan::shard_statement::DdlAccount;
 use crate::plan::table::{CreationKind, TableCreation};
-use crate::text::DdlText;
-use catalog::{Placement, ShardId, Table, TableName, TableRecord};
+use crate::text::{DdlText, ParsedDdl};
+use catalog::global_index::INDEX_TABLE_PREFIX;
+use catalog::{Capability, Placement, ShardId, Table, TableName, TableRecord};
 use errors::{AvailabilityError, ClientError, DdlError};
 use router::analyze::table_references::{CommonPlacement, referenced_tables};
 use router::plan::ddl::check::{check_definition, check_replaced, check_sequences};
@@ -20,6 +22,8 @@ use router::plan::ddl::text::NewTable;
 use router::plan::engine_limits::TableFeature;
 use schema::foreign_key_ddl::KeyStatement;
 use schema::show_create;
+use schema::trial_copy::drop_copy;
+use shard::ShardError;
 use sql::ddl::CreateTable;
 use sql::shard_by::{Rule, ShardBy};
 use std::sync::Arc;
@@ -50,6 +54,7 @@ pub(super) async fn run(cx: &DdlContext<'_>, create: &CreateTable, text: DdlText
     let found = shards_with_table(cx, &name, &reservation.scope.shards).await?;
     if create.or_replace && (old.is_some() || !found.is_empty()) {
         creation.kind = CreationKind::Replaced;
+        try_on_adapters(cx, &name, &creation.sql, &reservation.scope.shards).await?;
     } else if !found.is_empty() {
         // The existing table's rows follow no rule and are in no stream. On the default shard it is usable.
         let catalog = cx.catalog();
@@ -81,6 +86,48 @@ pub(super) async fn run(cx: &DdlContext<'_>, create: &CreateTable, text: DdlText
         Box::pin(resolve_forward_references(cx, &name)).await?;
     }
     Ok(())
+}
+
+/// Creates the table under another name first if an adapter could refuse it, because the dialect shard would
+/// have dropped the old table by then.
+async fn try_on_adapters(
+    cx: &DdlContext<'_>,
+    name: &TableName,
+    sql: &str,
+    shards: &[ShardId],
+) -> DdlResult {
+    let catalog = cx.catalog();
+    let is_native = |shard: &ShardId| catalog.shard_has(*shard, Capability::NativeSql);
+    if shards.iter().all(is_native) || cx.requester.is_dry_run {
+        return Ok(());
+    }
+    let parsed = ParsedDdl::new(sql, cx.requester.mode, cx.flavor())?;
+    let mut cursor = parsed.text().cursor();
+    cursor.eat("CREATE");
+    cursor.eat_all(&["OR", "REPLACE"]);
+    cursor.eat("TABLE");
+    cursor.object_name();
+    let unique = crc32fast::hash(name.table.as_bytes());
+    let trial = format!("{INDEX_TABLE_PREFIX}replace_{unique:08x}");
+    let trial = TableName::new(&name.database, trial);
+    let definition = sql.get(cursor.end_of_last()..).unwrap_or_default();
+    let create = format!("CREATE OR REPLACE TABLE {} {definition}", trial.quoted());
+    let mut outcome = Ok(());
+    for shard in shards {
+        let mut user = cx.connect_as(*shard, DdlAccount::User).await?;
+        if let Err(mut error) = user.conn.run(&create).await {
+            if let ShardError::Server { err, .. } = &mut error {
+                err.message = err.message.replace(&trial.table, &name.table);
+            }
+            // The dialect shard may object to the name alone, and speaks for itself later.
+            outcome = if is_native(shard) { Ok(()) } else { Err(error) };
+            break;
+        }
+    }
+    for shard in shards {
+        drop_copy(&mut cx.connect_privileged(*shard).await?, &trial).await?;
+    }
+    Ok(outcome?)
 }
 
 pub(super) fn check_database(cx: &DdlContext<'_>, name: &TableName) -> DdlResult {

@@ -207,6 +207,9 @@ async fn run_prepared(
         is_in_doubt,
     } = prepared;
     let sql = statement.sql_for(own.shard);
+    if let Some(settings) = statement.settings_for(own.shard) {
+        own.conn.set_session(&settings).await?;
+    }
     let reply = if !lock_holders.is_empty() {
         own.conn.set_session(HANDOVER_LOCK_WAIT).await?;
         let unlock = hand_over(lock_holders, own.conn.thread_id);

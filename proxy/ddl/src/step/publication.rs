@@ -73,7 +73,7 @@ pub(super) async fn put_table(
     cx.await_epoch(epoch, &job.plan.scope.objects).await
 }
 
-/// Publishes the change, and ends the job's hold.
+/// Publishes the change, and ends the job's hold unless the rows must follow.
 pub(super) async fn publish(
     cx: &DdlContext<'_>,
     job: &mut ActiveJob,
@@ -93,7 +93,11 @@ pub(super) async fn publish(
     commands.extend(renamed_references(cx, job));
     job.progress.clone_from(after);
     let statement = job.streamed.statement.clone();
-    let epoch = replace_streamed(cx, job, StreamedDdl::default(), commands, statement)
+    let mut left = StreamedDdl::default();
+    if job.plan.steps.contains(&Step::RepublishRows) {
+        left.held.clone_from(&job.streamed.held);
+    }
+    let epoch = replace_streamed(cx, job, left, commands, statement)
         .await?
         .epoch;
     // The step is complete in the catalog, so it must not fail any more. The next one waits for the proxies

@@ -8,6 +8,7 @@ use crate::context::DdlContext;
 use crate::failure::{DdlFailure, DdlResult, FailureKind};
 use crate::job::active_job::ActiveJob;
 use crate::machine::JobAttempt;
+use crate::plan::Step;
 use crate::plan::alter::RowValidation;
 use crate::plan::catalog_change::CatalogChange;
 use crate::plan::shard_statement::DdlAccount;
@@ -46,7 +47,8 @@ pub(super) async fn check_ids(cx: &DdlContext<'_>, job: &ActiveJob, column: &str
         .await??;
     if found.contains(&true) {
         let table = table.to_string();
-        return Err(DdlError::AddAutoIncrement { table }.into());
+        let why = "some have NULL or 0 in the column, and others have IDs";
+        return Err(DdlError::AddAutoIncrement { table, why }.into());
     }
     Ok(())
 }
@@ -205,6 +207,10 @@ impl Validation<'_> {
         self.watch(user.login, &user.conn);
         if let Some(time) = &self.cx.requester.clock {
             user.conn.plan_clock(time);
+        }
+        let mut statements = self.job.plan.steps.iter().filter_map(Step::statement);
+        if let Some(settings) = statements.find_map(|statement| statement.settings_for(shard)) {
+            user.conn.set_session(&settings).await?;
         }
         self.trial.run(&mut user.conn, &mut manager).await?;
         self.check_parents(&mut manager, copy).await

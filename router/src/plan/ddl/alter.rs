@@ -4,7 +4,7 @@ use super::check::{check_definition, check_sequences};
 use super::steps::shards_of;
 use crate::Refusal;
 use crate::parse::tokens::has_word;
-use catalog::{Catalog, Placement, Table, TableName};
+use catalog::{Capability, Catalog, Placement, Table, TableName};
 use errors::{DdlError, RuleObstacle};
 use sql::Token;
 use sql::ddl::AlterAction;
@@ -42,9 +42,10 @@ pub fn check_alter(
                 check_new_id(table, column)?;
                 continue;
             }
-            AlterAction::AddAutoIncrement if shards_of(catalog, table).len() > 1 => {
-                DdlError::AddAutoIncrement { table: name() }
-            }
+            AlterAction::AddAutoIncrement => match numbering_obstacle(catalog, table) {
+                Some(why) => DdlError::AddAutoIncrement { table: name(), why },
+                None => continue,
+            },
             AlterAction::RuleComment if is_sharded => DdlError::RuleComment { table: name() },
             AlterAction::ExchangePartition(other)
                 if other.is_none() || !matches!(table.placement, Placement::Single(_)) =>
@@ -57,6 +58,26 @@ pub fn check_alter(
         return Err(refused.into());
     }
     Ok(())
+}
+
+/// Returns why the rows of a table cannot get the ids of a new AUTO_INCREMENT column.
+fn numbering_obstacle(catalog: &Catalog, table: &Table) -> Option<&'static str> {
+    let definition = &table.definition;
+    let is_distributed = shards_of(catalog, table).len() > 1;
+    let is_replicated = is_distributed && table.placement == Placement::Reference;
+    if is_distributed && !catalog.placement_has(&table.placement, Capability::NativeSql) {
+        Some("it is on PostgreSQL")
+    } else if is_replicated && definition.whole_primary_key().is_none() {
+        Some(
+            "it is a reference table without a primary key, whose copies may differ in their order",
+        )
+    } else if catalog.is_streaming() && !definition.triggers.is_empty() {
+        Some(
+            "writing them to the change stream again would fire its triggers, unless you drop those first",
+        )
+    } else {
+        None
+    }
 }
 
 /// Refuses the change if a trigger of a sharded table depends on the placement of table `name`. Triggers of

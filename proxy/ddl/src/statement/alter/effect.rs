@@ -81,6 +81,7 @@ impl AlterRequest<'_> {
             _ => false,
         };
         self.text.has_any_word(&DATA_DEPENDENT_KEYWORDS)
+            || self.adds_id()
             || self.computes()
             || self.repartitions()
             || self.text.has_word("DROP") && self.has_action(is_part)
@@ -141,8 +142,14 @@ impl AlterRequest<'_> {
         self.table.sharding().is_some()
             && (self.names_sharding_key()
                 || self.names_global_key()
+                || self.adds_id()
                 || self.has_action(|action| matches!(action, AlterAction::UniqueKey(_)))
                 || affects_all && self.table.indexed_keys().next().is_some())
+    }
+
+    /// Returns true if the statement adds an AUTO_INCREMENT column.
+    pub(super) fn adds_id(&self) -> bool {
+        self.actions.contains(&AlterAction::AddAutoIncrement)
     }
 
     /// Returns the columns that exist and become AUTO_INCREMENT.
@@ -180,7 +187,7 @@ impl AlterRequest<'_> {
                 may_not_fit: self.depends_on_rows()
                     || may_be_orphaned && self.references_new_column(),
                 may_be_orphaned,
-                changes_routing: !self.new_ids().is_empty(),
+                changes_routing: self.adds_id() || !self.new_ids().is_empty(),
                 ..RowRisks::default()
             },
             moves_rows: self.names_sharding_key(),
@@ -249,7 +256,7 @@ impl AlterRequest<'_> {
                 .as_ref()
                 .map(|id| id.column.to_lowercase())
         };
-        let may_collide = self.altered().may_collide(new, &change);
+        let may_collide = !change.unproven_keys(old, new).is_empty();
         let has_same_columns = old.definition.columns == new.definition.columns;
         let renames = self.has_action(|action| matches!(action, AlterAction::Renamed { .. }));
         Ok(AlterEffect {

@@ -110,7 +110,7 @@ pub(super) async fn run(
             if facts.method() != AlterMethod::Rebuild && !effect.moves_rows {
                 Choice::of(facts.method())
             } else {
-                match rebuild::plan(cx, request, altered, effect.moves_rows, keeps_rows).await? {
+                match rebuild::plan(cx, request, altered, effect.moves_rows).await? {
                     Ok(job) => {
                         return rebuild::run(cx, request, job, effect.moves_rows, reservation)
                             .await;
@@ -363,8 +363,12 @@ fn alteration_of(request: AlterRequest<'_>, effect: AlterEffect) -> TableAlterat
             .map(|key| key.table.clone())
             .collect(),
         new_ids: request.new_ids(),
+        adds_id: request.adds_id(),
         outdated_indexes: outdated.map(|index| index.table.clone()).collect(),
-        sequence: match (text.has_word("AUTO_INCREMENT"), text.sets_next_id()) {
+        sequence: match (
+            text.has_word("AUTO_INCREMENT") || request.adds_id(),
+            text.sets_next_id(),
+        ) {
             (_, true) => SequenceChange::MayLower,
             (true, _) => SequenceChange::MayRaise,
             _ => SequenceChange::None,

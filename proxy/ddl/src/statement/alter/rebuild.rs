@@ -13,29 +13,26 @@ use crate::step::stream_statement;
 use crate::text::DdlText;
 use catalog::job_history::JobOutcome;
 use catalog::reshard::{Goal, NewReshard, ReshardStep};
-use catalog::{Capability, Catalog, Command, JobId, Reshard, Table, TableName};
+use catalog::stream::StreamStatement;
+use catalog::{Capability, Catalog, Command, JobId, Reshard, SameName, ShardId, Table, TableName};
 use errors::DdlError;
+use rebalance::MOVE_DATABASE;
 use rebalance::planning::rebuild::{RebuildRequest, plan_rebuild};
 use rebalance::preflight::job_checks::{PreflightReport, run_preflight};
-use rebalance::{MOVE_DATABASE, STAGE_NO_ROLLBACK};
 use schema::trial_copy::AlteredCopy;
 use shard::{ShardError, packet_of};
-use std::time::Duration;
+use sql::ident::quote_name;
+use sql::shown_table::{ShownTable, TableItem};
+use stream::barrier::unchecked_statement;
 
 /// A rebuild copies at most this many rows of other tables for each row of the altered table.
 const OTHER_ROWS_MAX: u64 = 100;
 /// The altered table needs this many times its size on disk: for the shadow table and for the binlog.
 const TIMES_ON_DISK: u64 = 2;
-/// How often a waiting statement checks a job that is being rolled back.
-const ROLLBACK_POLL: Duration = Duration::from_secs(1);
 
-/// Returns true if the job has given the table its new definition, and will not take that back by itself.
-fn is_applied(catalog: &Catalog, job: &Reshard) -> bool {
-    let is_unchecked = job.spec.conversion().is_some_and(|(name, conversion)| {
-        let table = catalog.tables.get(name);
-        conversion.needs_index_check && table.is_some_and(|t| t.has_incomplete_index())
-    });
-    job.phase.is_cut_over() && job.failure.is_none() && !is_unchecked
+/// Returns true if the job has given the table its new definition.
+fn is_applied(job: &Reshard) -> bool {
+    job.phase.is_cut_over() && job.failure.is_none()
 }
 
 /// Returns the first reason in a report not to start the job.
@@ -83,7 +80,6 @@ pub(super) async fn plan(
     request: AlterRequest<'_>,
     copy: &AlteredCopy,
     moves_rows: bool,
-    keeps_rows: bool,
 ) -> DdlResult<Result<PlannedRebuild, String>> {
     let table = request.table;
     let catalog = cx.catalog();
@@ -125,14 +121,12 @@ pub(super) async fn plan(
         Ok(job) => job,
         Err(refusal) => return Ok(Err(refusal.to_string())),
     };
-    let is_checked_late = job.conversion().is_some_and(|(_, c)| c.needs_index_check);
-    if is_checked_late && catalog.is_streaming() && keeps_rows {
-        return Ok(Err(
-            "the change stream needs its unique keys verified first".to_string(),
-        ));
-    }
     let sql = request.clauses.with_default_options(request.text.text);
-    job.set_streamed(Vec::from_iter(stream_statement(cx, &sql).await?));
+    if let Some(statement) = stream_statement(cx, &sql).await? {
+        let mut streamed = vec![statement];
+        streamed.extend(explicit_indexes(cx, &job, first).await?);
+        job.set_streamed(streamed);
+    }
     let report = run_preflight(
         cx.host.meta().clone(),
         cx.host.directory().clone(),
@@ -150,24 +144,61 @@ pub(super) async fn plan(
     Ok(obstacle(&report, is_optional).map_or(Ok(PlannedRebuild { job, rows }), Err))
 }
 
+/// Returns the statements that make the indexes of foreign keys explicit for the stream's consumers, as they
+/// are in a shadow table. Otherwise a later index would replace one of them only there.
+async fn explicit_indexes(
+    cx: &DdlContext<'_>,
+    job: &NewReshard,
+    shard: ShardId,
+) -> DdlResult<Vec<StreamStatement>> {
+    let mut statements = Vec::new();
+    for moved in job.tables.iter().filter(|moved| moved.rebuild.is_some()) {
+        let table = cx.table(&moved.name)?;
+        let keys = &table.definition.foreign_keys;
+        if keys.is_empty() {
+            continue;
+        }
+        let create = match moved.conversion() {
+            Some(conversion) => format!("CREATE TABLE t {}", conversion.create),
+            None => {
+                let holder = cx.shards_of(&table).first().copied();
+                cx.show_create(holder.unwrap_or(shard), &table.name).await?
+            }
+        };
+        let shown = ShownTable::parse(&create, cx.flavor());
+        let indexes = shown.iter().flat_map(ShownTable::plain_keys);
+        let may_be_implicit = |index: &&TableItem| {
+            let first = index.first_column().unwrap_or_default();
+            let mut leading = keys.iter().filter_map(|key| key.columns.first());
+            leading.any(|column| column.is_name(first))
+        };
+        let names = indexes.filter(may_be_implicit).map(|i| quote_name(&i.name));
+        let renames = Vec::from_iter(names.map(|name| format!("RENAME INDEX {name} TO {name}")));
+        if !renames.is_empty() {
+            let sql = format!("ALTER TABLE {} {}", table.name.quoted(), renames.join(", "));
+            statements.push(unchecked_statement(&table.name.database, sql));
+        }
+    }
+    Ok(statements)
+}
+
 fn explain(cx: &DdlContext<'_>, planned: &PlannedRebuild) {
     let mut report = cx.report();
     report.explain("method", "online rebuild");
     report.explain("rows to copy", planned.rows);
     report.explain("blocks writes", "for a moment, at the cutover");
-    let mut steps = vec![
+    let conversion = planned.job.conversion();
+    let proves_keys = conversion.is_some_and(|(_, c)| !c.unproven_keys.is_empty());
+    let steps = [
         "create the shadow tables",
         "copy the rows, and follow their changes in the binlog",
-        "verify the shadow tables",
+        if proves_keys {
+            "verify the shadow tables, and prove their keys unique across shards"
+        } else {
+            "verify the shadow tables"
+        },
         "buffer statements, swap the tables, and publish the change",
     ];
-    if planned
-        .job
-        .conversion()
-        .is_some_and(|(_, c)| c.needs_index_check)
-    {
-        steps.push("build the global indexes, and swap the tables back if a key is not unique");
-    }
     for (step, number) in steps.iter().zip(1..) {
         report.explain(&format!("step {number}"), step);
     }
@@ -215,7 +246,7 @@ pub(super) fn running_job(cx: &DdlContext<'_>, name: &TableName, statement: &str
             .conversion()
             .is_some_and(|(t, c)| t == name && c.statement == statement)
             && job.spec.goal != Goal::Finished
-            && !is_applied(&catalog, job)
+            && !is_applied(job)
     });
     found
         .map(|(id, _)| *id)
@@ -231,7 +262,7 @@ pub(super) async fn await_job(
     text: DdlText<'_>,
 ) -> DdlResult {
     let name = &table.name;
-    match cx.interruptible(result_of(cx, job, name)).await {
+    match cx.interruptible(result_of(cx, job)).await {
         Ok(result) => result?,
         Err(stop) if !cx.client.is_killed() => return Err(stop),
         Err(stop) => {
@@ -271,7 +302,7 @@ pub(super) async fn await_job(
     }
 }
 
-async fn result_of(cx: &DdlContext<'_>, id: JobId, name: &TableName) -> DdlResult {
+async fn result_of(cx: &DdlContext<'_>, id: JobId) -> DdlResult {
     let meta = cx.host.meta();
     let mut catalogs = meta.watch();
     // This proxy's copy may be older than the catalog that has the job.
@@ -285,25 +316,10 @@ async fn result_of(cx: &DdlContext<'_>, id: JobId, name: &TableName) -> DdlResul
         let Some(job) = catalog.reshards.get(&id) else {
             break;
         };
-        if is_applied(&catalog, job) {
+        if is_applied(job) {
             return Ok(());
         }
-        if let Some(failure) = job.failure.as_ref().filter(|_| job.phase.is_cut_over()) {
-            let state = meta.state().await?;
-            if state
-                .reshards
-                .get(&id)
-                .is_some_and(|p| p.stage == STAGE_NO_ROLLBACK)
-            {
-                let why = failure.message.clone();
-                let table = name.to_string();
-                let job = id.0;
-                return Err(DdlError::RebuildNotRolledBack { why, table, job }.into());
-            }
-        }
-        if let Ok(Err(_)) = tokio::time::timeout(ROLLBACK_POLL, catalogs.changed()).await {
-            return Err(DdlFailure::Shutdown);
-        }
+        catalogs.changed().await.map_err(|_| DdlFailure::Shutdown)?;
     }
     let state = meta.state().await?;
     let record = state.job_history.iter().rev().find(|r| r.job == id);
