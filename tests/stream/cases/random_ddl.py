@@ -10,7 +10,7 @@ from contextlib import contextmanager, nullcontext
 
 import pymysql
 
-from large_cluster import query, report
+from large_cluster import query, report, wait_for
 from stream.case import rebuilding
 
 STATEMENTS_PER_TABLE = 6
@@ -88,7 +88,8 @@ def compare(client, reference, sql):
     wanted = state(reference, "reference")
     found = state(client, client.database)
     assert found == wanted, f"{sql}: {error}\n{found}\n{wanted}"
-    assert not query(client, "SHOW DDL JOBS"), f"{sql}: {error}"
+    # The tables of former global indexes are dropped in the background.
+    wait_for(f"the jobs of {sql}", lambda: not query(client, "SHOW DDL JOBS"))
     if is_refused:
         report(f"{sql}: {error}")
     return "refused" if is_refused else "failed" if error else "succeeded"

@@ -5,7 +5,7 @@ use super::AlterRequest;
 use crate::failure::DdlResult;
 use crate::plan::alter::RowRisks;
 use crate::plan::shard_statement::Resend;
-use catalog::definition::{Column, UniqueKey};
+use catalog::definition::{Column, Trigger, UniqueKey};
 use catalog::global_index::Uniqueness;
 use catalog::{Catalog, KeyColumn, SameName, Table, TableDefinition};
 use errors::DdlError;
@@ -296,7 +296,11 @@ impl AlterRequest<'_> {
         if kind.as_ref() != Some(&key.kind) || is_renamed {
             // Triggers copy key values between columns, by name and with the same type.
             check_not_used_by_triggers(catalog, &self.table.name, &[])?;
-            if kind.is_none() || !self.table.definition.triggers.is_empty() {
+            let is_unaffected = |trigger: &Trigger| {
+                let mut assigned = trigger.analysis.iter().flat_map(|known| &known.sets);
+                trigger.is_row_local() && !assigned.any(|column| column.is_name(&new.name))
+            };
+            if kind.is_none() || !self.table.definition.triggers.iter().all(is_unaffected) {
                 return Ok(KeyChange::MovesRows);
             }
         }

@@ -284,6 +284,8 @@ pub(super) async fn await_job(
             }
         }
     }
+    // The change is final, so an interruption only ends the wait.
+    let _ = cx.interruptible(await_indexes(cx, name)).await;
     let catalog = cx.latest_catalog();
     cx.await_propagation(catalog.epoch).await;
     cx.report().changed.push(name.clone());
@@ -300,6 +302,15 @@ pub(super) async fn await_job(
         Some(now) => follow_shards(cx, &now, text.sets_next_id()).await,
         None => Ok(()),
     }
+}
+
+/// Waits for the job that builds the table's new global indexes, which would hold up its next schema change.
+async fn await_indexes(cx: &DdlContext<'_>, name: &TableName) {
+    let is_building =
+        |table: &Table| table.has_incomplete_index() && table.options.index_error.is_none();
+    let mut catalogs = cx.host.meta().watch();
+    let built = catalogs.wait_for(|c| !c.tables.get(name).is_some_and(|t| is_building(t)));
+    drop(built.await);
 }
 
 async fn result_of(cx: &DdlContext<'_>, id: JobId) -> DdlResult {
