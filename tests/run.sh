@@ -184,6 +184,8 @@ case $1 in
     status=0
     run test-apart --tests "${no_downloads[@]}" "${selection[@]}" "${apart[@]}" || status=1
     run test --tests "${no_downloads[@]}" "${selection[@]}" "${apart[@]/#/--skip=}" || status=1
+    SHARDWRIGHT_DDL_STATEMENTS=24 tests/change_stream.py "$target/debug" --only random_ddl \
+      atomic_ddl.{rebuild_proves_its_keys_first,rebuild_keeps_the_replicas_indexes} || status=1
     exit "$status" ;;
   test-mysql)
     # Alone: beside another cluster with replicas, calls to the metadata service time out.

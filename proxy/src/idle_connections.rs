@@ -14,19 +14,21 @@ struct IdleConnection {
     since: Instant,
 }
 
-/// At most one connection for each server, all with the same account and session settings.
+/// At most one connection for each server and account, all with the same session settings.
 #[derive(Default)]
 pub(crate) struct IdleConnections(RefCell<HashMap<String, IdleConnection>>);
 
-fn server_of(login: &Login) -> String {
-    format!("{} {}:{}", login.shard, login.host, login.port)
+fn key_of(login: &Login) -> String {
+    let account = login.accounts.as_ref().map(|_| login.account);
+    let Login { shard, user, .. } = login;
+    format!("{shard} {} {user} {account:?}", login.address())
 }
 
 impl IdleConnections {
     /// Takes the connection to the server of `login`, if there is a usable one.
     pub(crate) fn take(&self, login: &Login) -> Option<ServerConn> {
         self.close_expired();
-        let idle = self.0.borrow_mut().remove(&server_of(login))?;
+        let idle = self.0.borrow_mut().remove(&key_of(login))?;
         Some(idle.conn).filter(|conn| !conn.is_stale())
     }
 
@@ -36,7 +38,7 @@ impl IdleConnections {
             conn,
             since: Instant::now(),
         };
-        self.0.borrow_mut().insert(server_of(login), idle);
+        self.0.borrow_mut().insert(key_of(login), idle);
     }
 
     pub(crate) fn close_expired(&self) {

@@ -82,6 +82,13 @@ impl Command {
             Command::Set { name, .. } if name == REPLICA_VERIFY_INTERVAL => 10,
             Command::StartJob(job) if matches!(job.kind, NewJobKind::Planned(_)) => 11,
             Command::MoveJob { .. } => 11,
+            Command::StartReshard(job)
+                if job
+                    .conversion()
+                    .is_some_and(|(_, c)| !c.unproven_keys.is_empty()) =>
+            {
+                11
+            }
             Command::AsJobOwner { command, .. } => command.format(),
             Command::StartReshard(job)
                 if job.tables.iter().any(|table| table.has_own_databases) =>

@@ -215,10 +215,7 @@ impl NewJob {
             access,
             streamed: None,
         };
-        let online = |related| TableAccess {
-            stage: AlterStage::Online,
-            related,
-        };
+        let access = |stage, related| TableAccess { stage, related };
         let kind = match self.kind {
             NewJobKind::Ddl(statement) => JobKind::Ddl(ddl(statement, None)),
             NewJobKind::Planned(new) => JobKind::Ddl(DdlJob {
@@ -226,10 +223,14 @@ impl NewJob {
                     plan: new.plan,
                     position: PlanPosition::default(),
                 }),
-                ..ddl(new.statement, new.related.map(online))
+                ..ddl(
+                    new.statement,
+                    new.related
+                        .map(|related| access(AlterStage::Draining, related)),
+                )
             }),
             NewJobKind::Alter(statement, related) => {
-                JobKind::Ddl(ddl(statement, Some(online(related))))
+                JobKind::Ddl(ddl(statement, Some(access(AlterStage::Online, related))))
             }
             NewJobKind::Import(clause) => JobKind::Import(ImportJob {
                 clause,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 pub struct PlannedDdl {
     /// The statement as the client sent it.
     pub statement: String,
-    /// Set if the job buffers statements; see [`super::TableAccess::related`].
+    /// Set if the job buffers statements, which it does from its start; see [`super::TableAccess::related`].
     pub related: Option<Vec<TableName>>,
     /// The plan.
     pub plan: Arc<StoredPlan>,

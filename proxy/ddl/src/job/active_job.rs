@@ -2,7 +2,7 @@
 //! progress is recorded together with the next one that it needs anyway.
 
 use super::ddl_lock::DdlLock;
-use crate::context::DdlContext;
+use crate::context::{DdlContext, ShardConn};
 use crate::failure::DdlResult;
 use crate::machine::{JobAttempt, JobProgress};
 use crate::plan::catalog_change::CatalogChange;
@@ -37,6 +37,8 @@ pub(crate) struct ActiveJob {
     pub entry: Option<NewEntry>,
     /// The connections for the current statement.
     pub connections: Vec<PreparedConn>,
+    /// The connections of the drain, which the next statement can use.
+    pub spare_connections: Vec<ShardConn>,
     pub release_timer: Option<ReleaseTimer>,
     /// Keeps other sessions from changing the routines that the catalog has.
     pub routine_lock: Option<ServerConn>,
@@ -98,6 +100,7 @@ impl ActiveJob {
             lock,
             entry: None,
             connections: Vec::new(),
+            spare_connections: Vec::new(),
             release_timer: None,
             routine_lock: None,
             has_replied: false,

@@ -9,7 +9,7 @@ use crate::failure::{DdlFailure, DdlResult};
 use catalog::{Catalog, Job, JobId, JobState, ShardId, TableName};
 use errors::MetadataError;
 use shard::account::AccountId;
-use shard::{ServerConn, ShardError};
+use shard::{Login, ServerConn, ShardError};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ pub enum DdlConflict {
 
 /// A held DDL lock: the connection that owns the named lock.
 #[derive(Default)]
-pub(crate) struct DdlLock(Option<ServerConn>);
+pub(crate) struct DdlLock(Option<(Login, ServerConn)>);
 
 impl DdlLock {
     /// Takes the lock for `objects` on a shard, or returns who has it.
@@ -53,9 +53,16 @@ impl DdlLock {
         };
         let lock = lock_name(&cx.initial_catalog, objects);
         let request = async {
-            let mut conn = connect_own(cx, shard).await?;
-            conn.set_session(IDLE_TIMEOUT_SETTING).await?;
-            Ok::<_, ShardError>(conn.get_lock(&lock, 0).await?.then_some(conn))
+            let login = own_login(cx, shard)?;
+            let mut conn = match cx.host.take_idle(&login) {
+                Some(conn) => conn,
+                None => {
+                    let mut conn = connect_own(cx, shard).await?;
+                    conn.set_session(IDLE_TIMEOUT_SETTING).await?;
+                    conn
+                }
+            };
+            Ok::<_, ShardError>(conn.get_lock(&lock, 0).await?.then_some((login, conn)))
         };
         let taken = cx.interruptible(request).await??;
         let object = display_name(objects);
@@ -83,10 +90,12 @@ impl DdlLock {
         }
     }
 
-    pub(crate) async fn release(&mut self) {
-        if let Some(mut conn) = self.0.take() {
-            // On failure, the server releases the lock when the connection closes.
-            let _ = conn.release_locks().await;
+    pub(crate) async fn release(&mut self, cx: &DdlContext<'_>) {
+        // On failure, the server releases the lock when the connection closes.
+        if let Some((login, mut conn)) = self.0.take()
+            && conn.release_locks().await.is_ok()
+        {
+            cx.host.put_idle(&login, conn);
         }
     }
 }
@@ -120,9 +129,13 @@ pub(crate) fn restart(
     MetadataError::DdlLockTimeout { object }.into()
 }
 
-/// Connects with the proxy's own account, which is dropped when the proxy is fenced.
+/// Returns the login of the proxy's own account, which is dropped when the proxy is fenced.
+fn own_login(cx: &DdlContext<'_>, shard: ShardId) -> Result<Login, ShardError> {
+    Ok(cx.host.login(shard)?.with_account(AccountId::OWN))
+}
+
 async fn connect_own(cx: &DdlContext<'_>, shard: ShardId) -> Result<ServerConn, ShardError> {
-    let login = cx.host.login(shard)?.with_account(AccountId::OWN);
+    let login = own_login(cx, shard)?;
     ServerConn::connect(&login, cx.requester.class, Rc::default(), 1).await
 }
 

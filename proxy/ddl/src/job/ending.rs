@@ -153,7 +153,7 @@ impl ActiveJob {
         });
         if exists {
             let _ = tokio::time::timeout(HANDOVER_WAIT, left).await;
-            self.lock.release().await;
+            self.lock.release(cx).await;
         }
     }
 

@@ -75,7 +75,7 @@ impl ActiveJob {
         cx.host.set_catalog(catalog.clone());
         // The next session must not mistake the job for an interrupted one.
         cx.await_propagation(catalog.epoch).await;
-        self.lock.release().await;
+        self.lock.release(cx).await;
         Ok(())
     }
 }

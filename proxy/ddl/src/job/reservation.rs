@@ -166,7 +166,7 @@ impl Reservation {
             cx.report()
                 .explanation
                 .extend(plan.explanation(&self.catalog));
-            self.lock.release().await;
+            self.lock.release(cx).await;
             return Ok(());
         }
         let needs_session = cx.requester.reads_user_variables;

@@ -71,7 +71,7 @@ pub(super) async fn run(
             &definition_of(cx, statement.text, &[shard]).await?,
         )
         .await;
-        reservation.lock.release().await;
+        reservation.lock.release(cx).await;
         return done;
     }
     if start.is_word("CREATE") {

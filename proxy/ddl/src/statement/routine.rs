@@ -204,7 +204,7 @@ async fn local_routine(
             // The server answers with an error, or with the note for IF NOT EXISTS.
             let definition = definition_of(cx, *text, &[*default_shard]).await?;
             let done = run_on_one_shard(cx, *default_shard, &definition).await;
-            reservation.lock.release().await;
+            reservation.lock.release(cx).await;
             return done;
         }
     };

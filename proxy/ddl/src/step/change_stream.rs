@@ -70,6 +70,10 @@ pub(super) async fn announce(cx: &DdlContext<'_>, job: &mut ActiveJob) -> DdlRes
         statement.database = Some(subject.database);
     }
     check_holdable(cx, job).await?;
+    if job.plan.steps.contains(&Step::Drain) {
+        // Its barrier includes this one.
+        return Ok(());
+    }
     // A proxy that has not seen the job could plan against the old schema while it changes.
     cx.await_epoch(cx.catalog().epoch, &job.plan.scope.objects)
         .await

@@ -2,10 +2,11 @@
 //! for the metadata lock on the shards would hold up all later ones for as long as it waits, and the
 //! transactions in between would find no undo log.
 
-use super::table_locks::{METADATA_LOCK, are_unused};
+use super::table_locks::{METADATA_LOCK, probe_tables};
 use crate::context::DdlContext;
 use crate::failure::DdlResult;
 use crate::job::active_job::ActiveJob;
+use crate::machine::JobAttempt;
 use catalog::Command;
 use catalog::job::AlterStage;
 use catalog::reshard::claims_on;
@@ -83,7 +84,11 @@ pub(super) async fn drain(cx: &DdlContext<'_>, job: &mut ActiveJob) -> DdlResult
 
 /// Starts buffering, and returns true if the transactions on the tables end within `wait`.
 async fn try_drain(cx: &DdlContext<'_>, job: &mut ActiveJob, wait: Duration) -> DdlResult<bool> {
-    let epoch = set_stage(cx, job, AlterStage::Draining).await?;
+    // A new job has that stage already.
+    let epoch = match (job.attempt, job.stage(cx)) {
+        (JobAttempt::First, Some(AlterStage::Draining)) => cx.catalog().epoch,
+        _ => set_stage(cx, job, AlterStage::Draining).await?,
+    };
     let scope = &job.plan.scope;
     let related = job.plan.related.as_deref().unwrap_or_default();
     let staged = [&scope.objects[..], related].concat();
@@ -101,7 +106,10 @@ async fn try_drain(cx: &DdlContext<'_>, job: &mut ActiveJob, wait: Duration) -> 
     let wait = until
         .saturating_duration_since(Instant::now())
         .max(wait / 2);
-    are_unused(cx, &staged, &scope.shards, wait).await
+    let probed = probe_tables(cx, &staged, &scope.shards, wait).await?;
+    let are_unused = probed.is_some();
+    job.spare_connections = probed.unwrap_or_default();
+    Ok(are_unused)
 }
 
 /// Holds the writes, if the job needs that. Returns false unless the running ones end within `wait`.

@@ -114,6 +114,7 @@ pub(crate) async fn prepare(
         shards,
         account: statement.account,
         locking,
+        spare: std::mem::take(&mut job.spare_connections).into(),
     };
     job.connections = request.acquire(cx, limit).await?;
     let in_doubt = job.progress.in_doubt();

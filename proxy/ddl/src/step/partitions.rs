@@ -163,6 +163,6 @@ pub(super) async fn finish(cx: &DdlContext<'_>, job: &mut ActiveJob) -> DdlResul
         .await?
         .epoch;
     cx.await_propagation(epoch).await;
-    job.lock.release().await;
+    job.lock.release(cx).await;
     Ok(())
 }

@@ -196,7 +196,7 @@ async fn end_job(
     }
     cx.await_propagation(epoch).await;
     cx.report().changed.extend(objects);
-    job.lock.release().await;
+    job.lock.release(cx).await;
     Ok(())
 }
 

@@ -11,6 +11,7 @@ use errors::number::{ER_QUERY_TIMEOUT, ER_STATEMENT_TIMEOUT};
 use futures_util::future::{join_all, try_join_all};
 use router::plan::ddl::steps::shards_of;
 use shard::{Login, ServerConn};
+use std::cell::RefCell;
 use std::time::Duration;
 use supervisor::Backoff;
 
@@ -84,34 +85,29 @@ async fn try_lock(
     }
 }
 
-/// Returns true if no transaction uses the objects' tables on these shards after at most `wait`. The locks
-/// that show it are released at once.
-pub(super) async fn are_unused(
+/// Finds out whether no transaction uses the objects' tables on these shards after at most `wait`. The locks
+/// that show it are released at once. Returns their connections, or `None` if a table is in use.
+pub(super) async fn probe_tables(
     cx: &DdlContext<'_>,
     objects: &[TableName],
     shards: &[ShardId],
     wait: Duration,
-) -> DdlResult<bool> {
+) -> DdlResult<Option<Vec<ShardConn>>> {
     let catalog = cx.catalog();
-    let is_unused_on = async |shard: &ShardId| {
-        let tables = tables_on(&catalog, objects, *shard);
-        if tables.is_empty() {
-            return Ok(true);
+    let probe = async |(shard, tables): (ShardId, Vec<TableName>)| {
+        let mut own = connect_to_lock(cx, shard).await?;
+        if !try_lock(cx, &mut own.conn, &own.login, &tables, wait).await? {
+            return Ok(None);
         }
-        let ShardConn {
-            login, mut conn, ..
-        } = connect_to_lock(cx, *shard).await?;
-        let is_unused = try_lock(cx, &mut conn, &login, &tables, wait).await?;
-        if is_unused {
-            conn.unlock_tables().await?;
-        }
-        Ok(is_unused)
+        own.conn.unlock_tables().await?;
+        Ok(Some(own))
     };
-    let each: DdlResult<Vec<bool>> = join_all(shards.iter().map(is_unused_on))
-        .await
-        .into_iter()
-        .collect();
-    Ok(!each?.contains(&false))
+    let each = shards
+        .iter()
+        .map(|s| (*s, tables_on(&catalog, objects, *s)));
+    let each = each.filter(|(_, tables)| !tables.is_empty());
+    let probed: DdlResult<Vec<_>> = join_all(each.map(probe)).await.into_iter().collect();
+    Ok(probed?.into_iter().collect())
 }
 
 /// Calls `attempt` with a growing timeout until it returns a value, for at most `limit`.
@@ -145,7 +141,7 @@ pub(super) async fn wait_until_unused(
     if cx.requester.is_under_locks || shards.is_empty() {
         return Ok(());
     }
-    let attempt = async |wait| Ok(are_unused(cx, objects, shards, wait).await?.then_some(()));
+    let attempt = async |wait| Ok(probe_tables(cx, objects, shards, wait).await?.map(drop));
     retry(cx, limit, attempt).await
 }
 
@@ -155,6 +151,8 @@ pub(super) struct LockRequest<'a> {
     pub shards: &'a [ShardId],
     pub account: DdlAccount,
     pub locking: TableLocking,
+    /// Connections of the user's account that hold no locks.
+    pub spare: RefCell<Vec<ShardConn>>,
 }
 
 impl LockRequest<'_> {
@@ -176,6 +174,13 @@ impl LockRequest<'_> {
         retry(cx, limit, attempt).await
     }
 
+    fn take_spare(&self, shard: ShardId) -> Option<ShardConn> {
+        let mut spare = self.spare.borrow_mut();
+        let at = spare.iter().position(|own| own.shard == shard)?;
+        Some(spare.swap_remove(at))
+            .filter(|own| self.account == DdlAccount::User && !own.conn.is_stale())
+    }
+
     async fn try_on(
         &self,
         cx: &DdlContext<'_>,
@@ -184,9 +189,13 @@ impl LockRequest<'_> {
     ) -> DdlResult<Option<PreparedConn>> {
         let catalog = cx.catalog();
         let tables = || tables_on(&catalog, self.objects, shard);
-        let mut own = cx
-            .interruptible(cx.connect_as(shard, self.account))
-            .await??;
+        let mut own = match self.take_spare(shard) {
+            Some(own) => own,
+            None => {
+                cx.interruptible(cx.connect_as(shard, self.account))
+                    .await??
+            }
+        };
         let mut lock_holders = Vec::new();
         match self.locking {
             TableLocking::Wait | TableLocking::Briefly | TableLocking::WhenUnused => {}

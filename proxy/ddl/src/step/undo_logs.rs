@@ -71,12 +71,12 @@ async fn disable_on<'t>(
     let Some(handle) = handles.get(cx.catalog().shard_name(shard)) else {
         return Ok(None);
     };
+    if !cx.read_metadata(shard, has_undo_tables).await? {
+        return Ok(None);
+    }
     let login = handle.privileged_login();
     let mut conn = ServerConn::connect(login, ConnClass::default(), Rc::default(), 1).await?;
     conn.assign_to(login, cx.requester.id);
-    if !has_undo_tables(&mut conn).await? {
-        return Ok(None);
-    }
     init_session(&mut conn).await?;
     let mut retries = Backoff::fixed(RETRY_INTERVAL).within(limit);
     for table in tables {

@@ -234,7 +234,7 @@ pub(super) async fn run(
         .await
     };
     let done = Box::pin(done).await;
-    reservation.lock.release().await;
+    reservation.lock.release(cx).await;
     done
 }
 
