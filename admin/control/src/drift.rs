@@ -30,7 +30,8 @@ const ABSENT: &str = "create the table on that shard with the same definition as
 const CHANGED: &str = "the table was altered directly on the shards: revert the change, or accept it with \
     shardctl table refresh";
 /// Advice for a table that differs between shards.
-const UNEQUAL: &str = "run ALTER TABLE to make the shards identical";
+const UNEQUAL: &str =
+    "run ALTER TABLE directly on the primary of the shard that differs, not through a proxy";
 
 /// Reads a server's table definitions for all databases in the catalog.
 pub(crate) async fn read(login: &Login, catalog: &Catalog) -> Result<ShardTables, ShardError> {

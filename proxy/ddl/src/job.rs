@@ -4,6 +4,7 @@ pub(crate) mod active_job;
 pub(crate) mod ddl_lock;
 mod ending;
 mod environment;
+mod fencing;
 pub(crate) mod reservation;
 pub(crate) mod rollback_window;
 pub(crate) mod takeover;

@@ -82,7 +82,7 @@ pub(crate) enum Step {
     Fill,
     /// Gives the catalog and the change stream the change, while the job goes on.
     Publish,
-    /// Replaces the table's rows for the consumers of the change stream, which have numbered them otherwise.
+    /// Writes the rows again, for the replicas and consumers that have numbered them otherwise.
     RepublishRows,
     /// Fills the table's new global indexes. With `before`, that proves the keys unique, and the inverse
     /// gives the catalog this definition back.

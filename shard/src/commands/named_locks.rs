@@ -5,6 +5,9 @@ use crate::conn::ServerConn;
 use crate::error::ShardError;
 use sql::literal::quote_string;
 
+/// How long a killed connection may take to release its lock, in seconds.
+const SEIZURE_WAIT_S: u64 = 5;
+
 /// Hashes a name to fit the server's limit of 64 characters.
 fn hashed(name: &str) -> String {
     format!("LEFT(SHA2({}, 256), 60)", quote_string(name))
@@ -15,6 +18,18 @@ impl ServerConn {
     pub async fn get_lock(&mut self, name: &str, wait_s: u64) -> Result<bool, ShardError> {
         let sql = format!("SELECT GET_LOCK({}, {wait_s})", hashed(name));
         Ok(self.run(&sql).await?.number() == Some(1))
+    }
+
+    /// Acquires a named lock by closing the connection that holds it, which must have the same account.
+    pub async fn seize_lock(&mut self, name: &str) -> Result<(), ShardError> {
+        let sql = format!("SELECT COALESCE(IS_USED_LOCK({}), 0)", hashed(name));
+        if let Some(holder @ 1..) = self.run(&sql).await?.number() {
+            self.kill_connection(holder).await?;
+        }
+        if self.get_lock(name, SEIZURE_WAIT_S).await? {
+            return Ok(());
+        }
+        Err(self.broken("a killed connection has not ended yet"))
     }
 
     /// Returns true if any connection holds the named lock.

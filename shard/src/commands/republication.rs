@@ -1,6 +1,6 @@
-//! Puts the rows of a table into the binlog again, for consumers of the change stream that have emptied it.
-//! Each chunk is deleted and inserted in one transaction, and a savepoint tells the producer to drop the
-//! deletes.
+//! Puts the rows of a table into the binlog again, by deleting and inserting each chunk in one transaction.
+//! A replica replaces its rows by id. Consumers of the change stream have emptied the table, so a savepoint
+//! tells the producer to drop the deletes.
 
 use crate::conn::ServerConn;
 use crate::error::ShardError;

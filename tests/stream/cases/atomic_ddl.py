@@ -5,9 +5,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pymysql
 
-from large_cluster import query, wait_for
-from stream.case import refused
+from large_cluster import connect, query, wait_for
+from stream.case import disruptive, refused
 from stream.cases.ddl import HASHED, create, run
+from stream.cases.outages import frozen
 
 LISTED = "SHARD BY LIST (id) (PARTITION a VALUES IN (1, 3) ON s0, PARTITION b VALUES IN (2, 4) ON s1)"
 
@@ -80,6 +81,40 @@ def check_id_can_be_added(cluster, client):
         assert query(client, f"SELECT COUNT(DISTINCT id), COUNT(*) FROM {name}") == ((count + 2, count + 2),)
 
 
+@disruptive
+def check_frozen_owner_writes_no_more_rows(cluster, client):
+    query(client, "CREATE TABLE t (k INT) SHARD BY HASH (k)")
+    query(client, "INSERT INTO t VALUES " + ", ".join(["(1), (2), (3), (4)"] * 15_000))
+    running = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'INSERT INTO%republished_rows%'"
+    with cluster.client("p1", client.database) as other, ThreadPoolExecutor() as pool:
+        altered = pool.submit(query, client, "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY")
+        with cluster.server("s0") as server:
+            while not query(server, running):
+                assert not altered.done(), altered.exception()
+        with frozen(cluster, "p0"):
+            wait_for("the takeover", lambda: not query(other, "SHOW DDL JOBS"))
+            run(other, "ALTER TABLE t ADD paid INT NOT NULL DEFAULT 0;\nUPDATE t SET paid = 1")
+        altered.exception()
+        assert query(other, "SELECT SUM(paid) FROM t") == ((60_000,),)
+    wait_for("the proxy to return", lambda: query(cluster.client("p0", client.database), "SELECT 1 FROM t"))
+
+
+@disruptive
+def check_replicas_get_the_ids_of_their_primary(cluster, client):
+    cluster.shardctl("stream", "disable", "--yes")
+    query(client, f"CREATE TABLE t (k INT, v CHAR(1)) {LISTED.replace('(id)', '(k)')}")
+    with cluster.client("p1", client.database) as other:
+        run(client, "BEGIN;\nINSERT INTO t VALUES (1, 'a')")
+        query(other, "INSERT INTO t VALUES (1, 'A')")
+        query(client, "COMMIT")
+    query(client, "ALTER TABLE t ADD id INT AUTO_INCREMENT PRIMARY KEY")
+    rows = f"SELECT * FROM {client.database}.t ORDER BY id"
+    for name in ("s0", "r0"):
+        with connect(cluster.ports[name]) as server:
+            wait_for(f"the rows on {name}", lambda: query(server, rows) == query(client, rows))
+    cluster.restart_stream()
+
+
 def check_failed_drop_keeps_all_tables(cluster, client):
     create(client, "a")
     create(client, "b")
@@ -89,6 +124,15 @@ def check_failed_drop_keeps_all_tables(cluster, client):
         refused(client, "DROP TABLE a, b", 1205)
         query(other, "COMMIT")
     assert query(client, "SELECT COUNT(*) FROM a") == ((20,),)
+
+
+def check_parent_is_dropped_before_its_child(cluster, client):
+    create(client, "p")
+    query(client, f"CREATE TABLE c (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES p (id)) {HASHED}")
+    # MariaDB drops them one by one.
+    query(client, f"SET foreign_key_checks = {int(cluster.is_mysql)}")
+    query(client, "DROP TABLE p, c")
+    assert not query(client, "SHOW TABLES")
 
 
 def check_string_key_can_be_converted(cluster, client):

@@ -53,13 +53,14 @@ OPERATIONS = (
     "ROW_FORMAT = COMPRESSED",
     "KEY_BLOCK_SIZE = 8",
     "STATS_PERSISTENT = 0, STATS_SAMPLE_PAGES = 20",
-    "CHARACTER SET utf8mb4",
     "CONVERT TO CHARACTER SET utf8mb4",
     "FORCE",
     "ENGINE = InnoDB",
     "MODIFY id BIGINT NOT NULL",
     "RENAME COLUMN id TO t_id",
     "RENAME COLUMN t_id TO id",
+    # Last: after a rebuild, as after a dump, MySQL goes on showing a column's own character set.
+    "CHARACTER SET latin1",
 )
 
 

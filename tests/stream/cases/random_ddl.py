@@ -58,8 +58,6 @@ def attempt(connection, sql):
 def state(connection, database):
     create = query(connection, f"SHOW CREATE TABLE {database}.t")[0][1]
     without_rule = re.sub(r"\s*/\*!999990.*", "", create, flags=re.DOTALL)
-    # After a rebuild, as after loading a dump, MySQL also shows the default collation of a column's charset.
-    without_rule = without_rule.replace("latin1 COLLATE latin1_swedish_ci", "latin1")
     return without_rule, Counter(query(connection, f"SELECT * FROM {database}.t"))
 
 

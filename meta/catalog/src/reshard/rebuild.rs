@@ -42,7 +42,7 @@ pub struct Conversion {
     pub moves_rows: bool,
     /// True if the new rows can be converted back without loss.
     pub is_reversible: bool,
-    /// The unique keys in which rows on different shards may be equal. The job proves them before its cutover.
+    /// The unique keys in which rows on different shards may be equal, until the job has proved them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unproven_keys: Vec<String>,
     /// True for a job of a catalog format before 11 that leaves that proof to the build of a global index.

@@ -127,6 +127,10 @@ impl ActiveJob {
             all.push(Command::Stream(record));
         }
         all.extend(commands);
+        if all.is_empty() {
+            // The owner must be checked all the same.
+            all.push(Command::JobSteps(Vec::new()));
+        }
         Command::JobSteps(all.into_iter().map(|c| self.as_owner(c)).collect())
     }
 

@@ -151,7 +151,11 @@ impl DdlPlanner<'_> {
             plan.push(Step::Validate(validation));
             statement.batches = self.first_alone(&plan.scope);
         }
-        if statement.interleaves_ids && alter.table.definition.lacks_primary_key() {
+        let definition = &alter.table.definition;
+        let replicas_may_differ =
+            statement.interleaves_ids && shards.len() > 1 && definition.lacks_primary_key();
+        let republishes = replicas_may_differ || alter.adds_id && self.catalog.is_streaming();
+        if republishes && definition.lacks_primary_key() && !definition.unique_keys.is_empty() {
             plan.push(Step::SortRows);
         }
         plan.execute(statement);
@@ -159,7 +163,6 @@ impl DdlPlanner<'_> {
             let may_lower = alter.sequence == SequenceChange::MayLower;
             plan.push(Step::AdjustSequence { may_lower });
         }
-        let republishes = alter.adds_id && self.catalog.is_streaming();
         if republishes || alter.rows.needs_index && !is_reversible {
             plan.push(Step::Publish);
         }

@@ -108,7 +108,9 @@ impl SchemaPlan {
             Step::AdjustSequence { .. } => "set the next AUTO_INCREMENT value",
             Step::ResetExhaustedSequence => "restart the AUTO_INCREMENT values if none is left",
             Step::SortRows => "sort the rows, so that replicas number them alike",
-            Step::RepublishRows => "give the change stream all rows again, with their new ids",
+            Step::RepublishRows => {
+                "give replicas and the change stream all rows again, with their ids"
+            }
             Step::Fill => "write the rows",
             Step::Publish => "publish the change",
             Step::BuildIndexes { before: None } => "build the global indexes",

@@ -10,6 +10,7 @@ use catalog::global_index::INDEX_TABLE_PREFIX;
 use catalog::job::Effect;
 use catalog::table_record::PlacementRecord;
 use catalog::{Catalog, Placement, ShardId, TableName};
+use errors::number::ER_NO_SUCH_TABLE;
 use router::analyze::views::needs_gather;
 use router::plan::ddl::rename::Renames;
 use router::plan::ddl::text::{NewTable, SchemaObject};
@@ -121,6 +122,8 @@ impl DdlPlanner<'_> {
     pub(crate) fn drop_tables(self, scope: JobScope, tables: &[PlacedObject]) -> SchemaPlan {
         let statement = ShardStatement {
             locks: TableLocking::Held,
+            // Under LOCK TABLES, MySQL reports it after it has dropped a parent and then its child.
+            ignored_error: Some(ER_NO_SUCH_TABLE),
             ..drop_each(SchemaObject::Table, tables, self.first_alone(&scope))
         };
         let effect = Effect::DropTables(scope.objects.clone());

@@ -63,11 +63,15 @@ fn shop() -> Catalog {
             kind: KeyType::Integer { min: 0, max: 1000 },
         };
         let sharding = Sharding::new(vec![key], Function::even_hash(&SHARDS), GroupId(1)).unwrap();
+        let mut definition = TableDefinition::of_names(["id", "v"]);
+        for column in &mut definition.columns {
+            column.data_type = "int".to_string();
+        }
         catalog.insert_table(Table {
             id: TableId(id),
             name: name(table),
             placement: Placement::Sharded(Box::new(sharding)),
-            definition: TableDefinition::of_names(["id", "v"]).into(),
+            definition: definition.into(),
             auto_increment: None,
             options: Default::default(),
         });

@@ -18,7 +18,7 @@ use futures_util::future::{join_all, try_join_all};
 use rebalance::global_index::{IndexError, backfill};
 use router::plan::ddl::text::SchemaObject;
 use schema::global_index::{NewIndex, plan_job_indexes, tables_of_job};
-use shard::ShardError;
+use shard::{ServerConn, ShardError};
 use std::sync::Arc;
 use txn::undo::driver::init_session;
 use txn::undo::policy::is_set_up_ahead;
@@ -74,8 +74,8 @@ pub(super) async fn create_index_tables(
 pub(crate) async fn discard_tables(cx: &DdlContext<'_>, job: &ActiveJob) {
     let catalog = cx.catalog();
     let database = &job.plan.subject().database;
-    let discard_on = async |shard: ShardId| {
-        let mut conn = cx.connect_privileged(shard).await?;
+    let discard_on = async |conn: Result<ServerConn, ShardError>| {
+        let mut conn = conn?;
         let names = tables_of_job(&mut conn, database, job.id).await?;
         for name in names
             .iter()
@@ -86,9 +86,13 @@ pub(crate) async fn discard_tables(cx: &DdlContext<'_>, job: &ActiveJob) {
         }
         Ok::<_, ShardError>(())
     };
-    let all = join_all(catalog.shard_ids().into_iter().map(discard_on));
+    let all = async {
+        let connections = job.connect_fenced(cx, &catalog.shard_ids()).await;
+        let each = join_all(connections.ok()?.into_iter().map(discard_on)).await;
+        each.iter().all(Result::is_ok).then_some(())
+    };
     let done = tokio::time::timeout(SHORT_WAIT / 2, all).await;
-    if !done.is_ok_and(|each| each.iter().all(Result::is_ok)) {
+    if done != Ok(Some(())) {
         tracing::warn!(job = job.id.0, "cannot drop the hidden tables of a DDL job");
     }
 }

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use router::plan::ddl::text::alter_table;
 use schema::exact_definition::rounded_definition;
 use schema::index_changes::restore_indexes;
+use shard::{ServerConn, ShardError};
 
 /// Later statements queue behind one that waits for a metadata lock. Other tables may reference a new one
 /// already, and existing rows may hold values that a strict mode would reject.
@@ -34,8 +35,15 @@ pub(super) async fn run(
     }
     // In the order of the statement, because adapters copy the dialect shard.
     for batch in &statement.batches {
-        let batch = batch.iter().filter(|shard| shards.contains(shard));
-        let each = join_all(batch.map(|shard| run_on(cx, *shard, inverse, &table))).await;
+        let mut batch = batch.clone();
+        batch.retain(|shard| shards.contains(shard));
+        if batch.is_empty() {
+            continue;
+        }
+        let connections = job.connect_fenced(cx, &batch).await?;
+        let each = batch.into_iter().zip(connections);
+        let run = async |(shard, conn)| run_on(cx, shard, conn, inverse, &table).await;
+        let each = join_all(each.map(run)).await;
         each.into_iter().collect::<DdlResult>()?;
     }
     Ok(())
@@ -44,10 +52,11 @@ pub(super) async fn run(
 async fn run_on(
     cx: &DdlContext<'_>,
     shard: ShardId,
+    conn: Result<ServerConn, ShardError>,
     inverse: &Inverse,
     table: &TableName,
 ) -> DdlResult {
-    let mut conn = cx.connect_for_definitions(shard).await?;
+    let mut conn = conn?;
     let sql = match inverse {
         Inverse::Sql(sql) => sql.clone(),
         Inverse::RestoreIndexes(definitions) => {

@@ -65,16 +65,15 @@ fn numbering_obstacle(catalog: &Catalog, table: &Table) -> Option<&'static str> 
     let definition = &table.definition;
     let is_distributed = shards_of(catalog, table).len() > 1;
     let is_replicated = is_distributed && table.placement == Placement::Reference;
+    let is_rewritten = catalog.is_streaming() || is_distributed && definition.lacks_primary_key();
     if is_distributed && !catalog.placement_has(&table.placement, Capability::NativeSql) {
         Some("it is on PostgreSQL")
     } else if is_replicated && definition.whole_primary_key().is_none() {
         Some(
             "it is a reference table without a primary key, whose copies may differ in their order",
         )
-    } else if catalog.is_streaming() && !definition.triggers.is_empty() {
-        Some(
-            "writing them to the change stream again would fire its triggers, unless you drop those first",
-        )
+    } else if is_rewritten && !definition.triggers.is_empty() {
+        Some("writing them again for replicas would fire its triggers, unless you drop those first")
     } else {
         None
     }

@@ -291,7 +291,7 @@ pub(super) async fn await_job(
     cx.report().changed.push(name.clone());
     cx.report().outdated_undo_logs.push(name.clone());
     let is_open = |r: &Reshard| r.spec.goal == Goal::CutOver && r.spec.limits.rollback_window_s > 0;
-    if catalog.reshards.get(&job).is_some_and(|r| is_open(r)) {
+    if catalog.reshards.get(&job).is_some_and(|r| is_open(r)) && !catalog.is_streaming() {
         let table = name.to_string();
         cx.report()
             .note(DdlError::RebuildReversible { table, job: job.0 });
