@@ -6,7 +6,6 @@ use crate::ReshardError;
 use crate::model::moving_table::MovingTable;
 use crate::server::connections::ShardConns;
 use catalog::ShardId;
-use errors::ClientError;
 use router::plan::global_keys::{GlobalKeys, KeyTuple, TrackedKey};
 use shard::{ServerConn, err_packet};
 use sql::Flavor;
@@ -110,7 +109,7 @@ impl ShadowKey<'_> {
         let refusal = self.keys.duplicate_error(self.key, value, is_mariadb);
         Ok(rows.first().map(|row| DuplicateRow {
             row: primary.condition_of(&primary.literals(row)),
-            error: ReshardError::for_rows(&err_packet(&ClientError::from(refusal))),
+            error: ReshardError::for_rows(&err_packet(&refusal)),
         }))
     }
 }

@@ -22,7 +22,7 @@ use stream::barrier::unchecked_statement;
 pub(super) async fn sort_rows(cx: &DdlContext<'_>, job: &ActiveJob) -> DdlResult {
     let table = cx.table(&job.plan.subject())?;
     let name = table.name.quoted();
-    let order = quote_names(&stored_columns(&table));
+    let order = quote_names(stored_columns(&table));
     let sort = async |shard: &ShardId| {
         let mut conn = cx.connect_for_definitions(*shard).await?;
         let defaults = preserving_clauses(&mut conn, &name).await?;
