@@ -110,9 +110,6 @@ async fn statements_that_would_misplace_rows_are_refused() {
         "ALTER TABLE t DROP t.id",
         "ALTER IGNORE TABLE t MODIFY COLUMN .t.id TINYINT",
         "ALTER TABLE t CHANGE t.id j INT",
-        "ALTER TABLE t ADD x SERIAL",
-        "ALTER TABLE t ADD (y INT, x SERIAL)",
-        "ALTER TABLE t ADD x INT SERIAL DEFAULT VALUE",
         "ALTER TABLE t MODIFY a SERIAL",
         "ALTER TABLE r ADD f INT DEFAULT (@@server_id)",
         "SET character_set_connection = utf16",
@@ -128,6 +125,24 @@ async fn statements_that_would_misplace_rows_are_refused() {
     let by_rowid = "UPDATE t SET a = 0 WHERE _rowid = 2";
     c.query_drop(by_rowid).await.unwrap();
     assert_eq!(c.affected_rows(), 1);
+}
+
+#[tokio::test]
+async fn a_serial_column_gets_unique_ids() {
+    let (mut c, _) = tables().await;
+    let rows = "INSERT INTO t (id) VALUES (101), (102), (103), (104), (105), (106)";
+    c.query_drop(rows).await.unwrap();
+    for column in [
+        "x SERIAL",
+        "x INT SERIAL DEFAULT VALUE",
+        "(y INT, x SERIAL)",
+    ] {
+        let add = format!("ALTER TABLE t ADD {column}");
+        c.query_drop(add).await.unwrap();
+        let repeated = "SELECT COUNT(*) - COUNT(DISTINCT x) FROM t";
+        assert_eq!(c.query_first(repeated).await.unwrap(), Some(0), "{column}");
+        c.query_drop("ALTER TABLE t DROP x").await.unwrap();
+    }
 }
 
 #[tokio::test]
