@@ -203,6 +203,8 @@ def check_paused_job(cluster, client):
     create(client, "t")
     query(client, "ALTER TABLE t ADD KEY (v)")
     with cluster.server("s1") as server:
+        if cluster.is_mysql:
+            query(server, "SET restrict_fk_on_non_standard_key = OFF")
         query(server, f"CREATE TABLE {client.database}.in_the_way (v INT, FOREIGN KEY (v) REFERENCES t (v))")
         refused(client, "ALTER TABLE t ADD w INT DEFAULT 7 FIRST, DROP KEY v", 1105)
         job = query(client, "SHOW DDL JOBS")[0][0]
