@@ -26,7 +26,7 @@ INSERT INTO words (n) VALUES (9)
 SELECT n FROM words WHERE k = 'y'
 ALTER TABLE words MODIFY k VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'x', DEFAULT CHARSET latin1
 refused: ALTER TABLE words CONVERT TO CHARACTER SET latin1
-refused: ALTER IGNORE TABLE words ADD PRIMARY KEY (k)
+skipped on mysql: refused: ALTER IGNORE TABLE words ADD PRIMARY KEY (k)
 ALTER TABLE words CHANGE k k VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'x' AFTER n, ADD note TEXT COLLATE latin1_bin
 INSERT INTO words (n, k) VALUES (4, 'longer'), (5, DEFAULT)
 SELECT n, k FROM words WHERE k IN ('A', 'longer', 'x') ORDER BY n

@@ -82,7 +82,13 @@ async fn create(
     // Trigger names are unique within a database, and the tables may be on different shards.
     if existing.is_some_and(|other| shards.len() > 1 && (other.name != *name || !head.may_exist)) {
         let trigger = format!("{}.{}", name.database, head.name.name);
-        return Err(DdlError::TriggerExists { trigger }.into());
+        let mut err = shard::err_packet(&DdlError::TriggerExists { trigger }.into());
+        if !cx.flavor().mariadb {
+            // MySQL does not name it.
+            err.message = "Trigger already exists".to_string();
+        }
+        let shard = String::new();
+        return Err(shard::ShardError::Server { shard, err }.into());
     }
     let definition = definition_of(cx, text, &shards).await?;
     if table.is_none() {

@@ -186,6 +186,8 @@ async fn inspect(
     let needs_definition = request.needs_definition() || is_adapted && !request.is_drop_index();
     let is_wanted = findings.must_stay_online
         || needs_definition
+        // A server rejects the algorithm before it looks at rows, and a validation uses any.
+        || request.clauses.algorithm.is_some() && shards.len() > 1 && request.depends_on_rows()
         || is_set_up_ahead(&catalog, cx.flavor()) && !request.creates_plain_index();
     if !request.clauses.fits_empty_copy {
         findings.algorithm = Err(NO_REBUILD_CLAUSES.to_string());
