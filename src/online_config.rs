@@ -37,6 +37,7 @@ fn online_keys(config: &Config) -> OnlineKeys {
         pool.gather_bytes_max,
         pool.gather_rows_max,
         pool.gather_timeout_ms,
+        pool.repartition_bytes_max,
         pool.probe_wait_ms,
         pool.load_bytes_max,
         transactions.decision_wait_ms,

@@ -125,12 +125,15 @@ pub struct PoolConfig {
     pub slow_client_ms: OnlineValue,
     /// Pipelines per worker, shard and session profile; 0 disables pipelining.
     pub pipelines_per_profile: usize,
-    /// Maximum bytes that one statement may copy between shards.
+    /// Maximum bytes that one statement may copy to a single shard.
     pub gather_bytes_max: OnlineValue,
-    /// Maximum rows that one statement may copy between shards.
+    /// Maximum rows that one statement may copy to a single shard.
     pub gather_rows_max: OnlineValue,
     /// Timeout for copying one statement's rows between shards, including lock waits; 0 for no limit.
     pub gather_timeout_ms: OnlineValue,
+    /// Maximum bytes that one repartition may put into temporary tables on each shard, unless the user has a
+    /// limit of its own.
+    pub repartition_bytes_max: OnlineValue,
     /// Maximum number of distinct join keys in a lookup join. With more keys, the other table is fetched
     /// using only its own predicates.
     pub gather_keys_max: usize,
@@ -142,9 +145,11 @@ pub struct PoolConfig {
     pub load_bytes_max: OnlineValue,
     /// Timeout for connecting and logging in to a shard, for a health check and for KILL.
     pub connect_timeout_ms: u64,
-    /// Timeout for a shard's response to COMMIT, after which the outcome is unknown.
+    /// Timeout for a shard's response to COMMIT, after which the outcome is unknown. A large transaction
+    /// gets more time.
     pub commit_timeout_ms: u64,
-    /// Timeout for the proxy's internal statements on a shard: settings, ROLLBACK, savepoints, warnings.
+    /// Timeout for the proxy's internal statements on a shard: settings, ROLLBACK, savepoints, warnings. The
+    /// rollback of a large transaction gets more time.
     pub internal_statement_timeout_ms: u64,
     /// Interval between health checks.
     pub health_interval_ms: u64,
@@ -195,6 +200,7 @@ impl Default for PoolConfig {
             gather_rows_max: 5_000_000.into(),
             gather_timeout_ms: 600_000.into(),
             gather_keys_max: 10_000,
+            repartition_bytes_max: (4 << 30).into(),
             probe_wait_ms: 1_000.into(),
             load_bytes_max: (4 << 30).into(),
             connect_timeout_ms: 3_000,

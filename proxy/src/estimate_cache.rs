@@ -14,6 +14,7 @@ struct Estimates {
     since: Instant,
     reads: Vec<(EstimateKey, ReadEstimate)>,
     are_tables_small: bool,
+    gathered_rows: Option<u64>,
 }
 
 /// The recent estimates of a plan.
@@ -33,6 +34,7 @@ impl EstimateCache {
                 since: Instant::now(),
                 reads: Vec::new(),
                 are_tables_small: false,
+                gathered_rows: None,
             })
         };
         change(self.current().get_or_insert_with(new));
@@ -63,6 +65,16 @@ impl EstimateCache {
     /// compared with reading a large table.
     pub(crate) fn note_small_tables(&self) {
         self.update(|e| e.are_tables_small = true);
+    }
+
+    /// Returns the fewest rows that a gather was recently estimated to copy.
+    pub(crate) fn gathered_rows(&self) -> Option<u64> {
+        self.current().as_ref()?.gathered_rows
+    }
+
+    /// Records the fewest rows that a gather is estimated to copy.
+    pub(crate) fn note_gathered_rows(&self, rows: u64) {
+        self.update(|e| e.gathered_rows = Some(rows));
     }
 
     /// Returns true if no estimate is cached.

@@ -30,6 +30,7 @@ pub mod leading_table;
 pub mod limit_pushdown;
 mod mixed_types;
 mod name_resolution;
+pub(crate) mod partition_keys;
 pub mod predicate_pushdown;
 pub mod privileges;
 pub mod program;

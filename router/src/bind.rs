@@ -23,6 +23,7 @@ pub mod partitions;
 mod query;
 pub mod read;
 pub mod reference_locks;
+pub mod repartition;
 pub mod routine_call;
 pub mod row_key;
 pub mod row_node;

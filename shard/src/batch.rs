@@ -101,6 +101,12 @@ impl Batch {
         self
     }
 
+    /// Sends each row on its own, with the statement of [`Self::with_one_row_as`].
+    pub fn row_by_row(mut self) -> Self {
+        self.rows_max = 1;
+        self
+    }
+
     /// Returns true if [`Batch::is_full_for`] must be called before adding another row.
     pub fn may_be_full(&self) -> bool {
         // Upper bound for both the statement text and the execute request.

@@ -36,6 +36,7 @@ pub(crate) use prefix_queue::{Effect, Section};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use std::time::Instant;
 use wire::caps::CLIENT_DEPRECATE_EOF;
 use wire::framer::Expect;
@@ -79,6 +80,8 @@ pub struct ServerConn {
     response_seq: u8,
     /// When the last request was queued.
     requested_at: Instant,
+    /// The time that the server has spent on the requests of the open or prepared transaction.
+    pub(crate) transaction_work: Duration,
     /// The priority of the next confirmation of a commit.
     confirmation_priority: Priority,
     binlog_evidence: binlog_evidence::BinlogEvidence,
@@ -267,6 +270,7 @@ impl ServerConn {
             confirmation_priority: Priority::Normal,
             binlog_evidence: Default::default(),
             requested_at: Instant::now(),
+            transaction_work: Duration::ZERO,
             multi_statements: logged_in.capabilities & wire::caps::CLIENT_MULTI_STATEMENTS != 0,
             clock_is_set: false,
             begun: TransactionKind::default(),
@@ -455,11 +459,17 @@ impl ServerConn {
     pub fn note_status(&mut self, expect: Expect, status: u16) {
         if matches!(expect, Expect::Result | Expect::Cursor | Expect::Rows) {
             self.note_transaction_status(status);
+            if self.in_transaction {
+                self.transaction_work += self.requested_at.elapsed();
+            }
         }
     }
 
     fn note_transaction_status(&mut self, status: u16) {
         self.in_transaction = status & wire::caps::SERVER_STATUS_IN_TRANS != 0;
+        if !self.in_transaction && !self.begun.is_xa() {
+            self.transaction_work = Duration::ZERO;
+        }
         self.is_autocommit = status & wire::caps::SERVER_STATUS_AUTOCOMMIT != 0;
         // The end of the transaction releases all locks.
         self.may_hold_stray_locks &= !self.in_transaction;

@@ -50,6 +50,25 @@ pub(crate) struct Limit {
     pub setting: &'static str,
 }
 
+/// Ending a transaction may take this many times as long as its statements did: a rollback reads pages that
+/// have left the buffer pool since, and a commit waits for the whole binlog to reach a replica.
+const ENDING_FACTOR: u32 = 10;
+/// The ordinary timeouts cover a transaction whose statements have taken this long.
+pub(crate) const SMALL_TRANSACTION: Duration = Duration::from_secs(1);
+
+impl Limit {
+    /// This timeout for ending a transaction whose statements have taken the server `work`.
+    pub(crate) fn after(self, work: Duration) -> Self {
+        let extra = work
+            .saturating_sub(SMALL_TRANSACTION)
+            .saturating_mul(ENDING_FACTOR);
+        Self {
+            time: self.time.saturating_add(extra),
+            ..self
+        }
+    }
+}
+
 impl Timeouts {
     pub(crate) fn kill(&self) -> Limit {
         Limit {

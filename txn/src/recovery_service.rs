@@ -3,7 +3,7 @@
 //! While nothing stays in doubt, one proxy scans for all ([`peers::SharedPoll`]).
 
 use crate::branch_tracker::BranchTracker;
-use crate::orphans::{self, LocalCommits, SUSPECT_AFTER};
+use crate::orphans::{self, LargeCommits, LocalCommits, SUSPECT_AFTER};
 use crate::undo::purge_queue::PurgeQueue;
 use crate::undo::recovery::{self, ProvisionalBranches};
 use crate::{Gid, TransactionConfig, Xid};
@@ -114,6 +114,7 @@ pub struct RecoveryService {
 struct Conns {
     by_shard: BTreeMap<ShardId, ServerConn>,
     provisional: ProvisionalBranches,
+    large: LargeCommits,
 }
 
 impl RecoveryService {
@@ -181,14 +182,15 @@ impl RecoveryService {
             let all_listed = unlisted.is_empty();
             // Under load every scan finds branches, and nearly all are gone by the second scan.
             rescan = !rescan && recovery.has_newer(began.elapsed(), SUSPECT_AFTER);
-            self.expedite_orphans(&recovery, began.elapsed(), started)
+            self.ask_proxies(&recovery, &mut conns.large, began.elapsed(), started)
                 .await;
             // Another proxy may have finished the other branches and purged their decision. Asking for it
             // would then record a committed transaction as aborted.
             let listed = recovery.without(|xid| unlisted.contains(&xid.shard));
             self.resolve_due(&catalog, &mut conns, &listed, began.elapsed())
                 .await;
-            conns.provisional.end_round().await;
+            let recovered = conns.provisional.end_round();
+            self.state.recovered.fetch_add(recovered, Ordering::Relaxed);
             let blocked = conns.provisional.blocked() as u64;
             self.state.blocked.store(blocked, Ordering::Relaxed);
             self.state
@@ -214,13 +216,26 @@ impl RecoveryService {
         }
     }
 
-    async fn expedite_orphans(&self, recovery: &BranchTracker, now: Duration, started: Duration) {
-        let due = recovery.due(now, self.config.recovery_delay());
+    /// Finds the transactions whose proxy is dead, and those that a live one needs more time for.
+    async fn ask_proxies(
+        &self,
+        recovery: &BranchTracker,
+        large: &mut LargeCommits,
+        now: Duration,
+        started: Duration,
+    ) {
+        let delay = self.config.recovery_delay();
+        let due = recovery.due(now, delay);
         let suspects = recovery.due(now, SUSPECT_AFTER).into_keys();
-        let suspects = suspects.filter(|gid| !due.contains_key(gid)).collect();
-        for gid in orphans::find_orphans(&self.peers, suspects, started).await {
-            self.state.expedite(gid);
-        }
+        let suspects = suspects
+            .filter(|gid| !due.contains_key(gid) || large.contains(gid))
+            .collect();
+        let nearly_due = recovery.due(now, delay / 2).into_keys();
+        let (orphans, ()) = tokio::join!(
+            orphans::find_orphans(&self.peers, suspects, started),
+            large.refresh(&self.peers, nearly_due)
+        );
+        orphans.into_iter().for_each(|gid| self.state.expedite(gid));
     }
 
     async fn conn<'c>(
@@ -338,6 +353,7 @@ impl RecoveryService {
         now: Duration,
     ) -> BTreeMap<Gid, Vec<Xid>> {
         let mut due = recovery.due(now, self.config.recovery_delay());
+        due.retain(|gid, _| !conns.large.contains(gid));
         let mut expedited = self.state.expedited();
         for (gid, branches) in recovery.due(now, Duration::ZERO) {
             if expedited.contains_key(&gid) {
@@ -378,11 +394,14 @@ impl RecoveryService {
             };
             let Ok(decision) = decision else {
                 stuck.insert(gid.coordinator());
-                self.hold(catalog, conns, &branches).await;
+                self.hold(catalog, conns, &branches);
                 continue;
             };
             for xid in branches {
                 if stuck.contains(&xid.shard) {
+                    continue;
+                }
+                if conns.provisional.is_ending(&xid) {
                     continue;
                 }
                 let is_provisional = conns.provisional.contains(&xid);
@@ -418,7 +437,7 @@ impl RecoveryService {
 
     /// Locks the rows of provisional branches until their coordinator responds. Prepared branches hold their
     /// locks anyway.
-    async fn hold(&self, catalog: &Catalog, conns: &mut Conns, branches: &[Xid]) {
+    fn hold(&self, catalog: &Catalog, conns: &mut Conns, branches: &[Xid]) {
         let shards = self.shards.all();
         for xid in branches
             .iter()
@@ -428,7 +447,7 @@ impl RecoveryService {
         {
             let handle = shards.get(catalog.shard_name(xid.shard));
             if let Some(handle) = handle.filter(|h| h.health.status() == HealthStatus::Up) {
-                conns.provisional.hold(handle.privileged_login(), xid).await;
+                conns.provisional.hold(handle.privileged_login(), xid);
             }
         }
     }
@@ -440,25 +459,15 @@ impl RecoveryService {
         xid: Xid,
         decision: Decision,
     ) {
-        let gid = xid.gid;
         let shards = self.shards.all();
         let handle = shards.get(catalog.shard_name(xid.shard));
         let Some(handle) = handle.filter(|h| !h.health.is_down()) else {
             return;
         };
-        match conns
+        conns
             .provisional
             .end(handle.privileged_login(), xid, decision)
-            .await
-        {
-            Ok(true) => {
-                self.state.recovered.fetch_add(1, Ordering::Relaxed);
-                let shard = &handle.login.shard;
-                tracing::info!(%gid, %shard, ?decision, "recovered an in-doubt branch");
-            }
-            Ok(false) => {}
-            Err(error) => tracing::warn!(%gid, %error, "cannot resolve a provisional branch"),
-        }
+            .await;
     }
 
     /// Returns true if a shard may have a prepared branch that XA RECOVER does not list and that still needs

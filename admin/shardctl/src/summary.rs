@@ -282,6 +282,10 @@ fn describe_user(command: &UserCommand) -> (Verb, String) {
             CHANGE,
             format!("the read preference of user {name} to {reads}"),
         ),
+        UserCommand::SetRepartitionLimit { name, bytes_max } => (
+            CHANGE,
+            format!("the repartition limit of user {name} to {bytes_max}"),
+        ),
         UserCommand::DropUser { name } => (DROP, format!("user {name}")),
         UserCommand::Grant {
             name,

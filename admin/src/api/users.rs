@@ -46,6 +46,7 @@ fn view(name: &str, user: &User) -> UserView {
             .map(|(_, text)| text.to_string())
             .collect(),
         reads: user.reads,
+        repartition_bytes_max: user.repartition_bytes_max,
     }
 }
 

@@ -23,6 +23,9 @@ pub struct UserView {
     /// Where the user's reads run.
     #[serde(default)]
     pub reads: ReadPreference,
+    /// The user's own limit for the temporary space of a repartition, in bytes per shard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repartition_bytes_max: Option<u64>,
 }
 
 /// A user's privileges at one level.
@@ -62,6 +65,13 @@ pub enum UserCommand {
         /// The instances that may serve the reads.
         reads: ReadPreference,
     },
+    /// Gives a user its own limit for the temporary space of a repartition.
+    SetRepartitionLimit {
+        /// User name.
+        name: String,
+        /// Bytes per shard and statement; 0 for the proxies' `pool.repartition_bytes_max`.
+        bytes_max: u64,
+    },
     /// Drops a user.
     DropUser {
         /// User name.
@@ -98,6 +108,9 @@ impl UserCommand {
     pub fn into_command(self, catalog: &Catalog, now_ms: u64) -> Command {
         use AccountAction::*;
         let (name, actions) = match self {
+            Self::SetRepartitionLimit { name, bytes_max } => {
+                return Command::SetRepartitionLimit { name, bytes_max };
+            }
             Self::SetReadPreference { name, reads } => {
                 return Command::SetReadPreference { name, reads };
             }

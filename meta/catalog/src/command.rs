@@ -208,6 +208,13 @@ pub enum Command {
         /// The instances that may serve the reads.
         reads: ReadPreference,
     },
+    /// Gives a user its own limit for the temporary space of a repartition.
+    SetRepartitionLimit {
+        /// User name.
+        name: String,
+        /// Bytes per shard and statement; 0 for the proxies' `pool.repartition_bytes_max`.
+        bytes_max: u64,
+    },
     /// Changes the list of administrators.
     Administrator(AdministratorCommand),
     /// Adds a traffic rule. Its id is the new catalog's `last_id`.
@@ -360,6 +367,9 @@ impl Command {
             Command::AbandonJob { job } => format!("abandoned DDL job {}", job.0),
             Command::Accounts(changes) => {
                 Vec::from_iter(changes.iter().map(AccountChange::audit_text)).join("; ")
+            }
+            Command::SetRepartitionLimit { name, bytes_max } => {
+                format!("set the repartition limit of user {name} to {bytes_max}")
             }
             Command::SetReadPreference { name, reads } => {
                 format!("set the read preference of user {name} to {reads}")

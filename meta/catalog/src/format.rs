@@ -7,6 +7,7 @@
 use crate::index_job::IndexCommand;
 use crate::job::{Effect, NewJobKind};
 use crate::replication::LeaderCommand;
+use crate::settings::REPARTITION_BYTES_MAX;
 use crate::settings::{CONSISTENT_READ_USERS, REPLICA_VERIFY_INTERVAL};
 use crate::{Catalog, Change, Command, Rejected};
 
@@ -82,6 +83,8 @@ impl Command {
             Command::Set { name, .. } if name == REPLICA_VERIFY_INTERVAL => 10,
             Command::StartJob(job) if matches!(job.kind, NewJobKind::Planned(_)) => 11,
             Command::MoveJob { .. } => 11,
+            Command::SetRepartitionLimit { .. } => 11,
+            Command::Set { name, .. } if name == REPARTITION_BYTES_MAX => 11,
             Command::StartReshard(job)
                 if job
                     .conversion()

@@ -2,6 +2,7 @@
 
 mod overrides;
 
+pub(crate) use overrides::REPARTITION_BYTES_MAX;
 use overrides::is_override;
 pub use overrides::{FROM_FILE, OVERRIDES};
 

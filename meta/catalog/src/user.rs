@@ -86,6 +86,9 @@ pub struct User {
     /// Where the user's reads run, unless a session or statement chooses otherwise.
     #[serde(default, skip_serializing_if = "ReadPreference::is_primary")]
     pub reads: ReadPreference,
+    /// The user's own value for `pool.repartition_bytes_max`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repartition_bytes_max: Option<u64>,
 }
 
 impl User {
@@ -100,6 +103,7 @@ impl User {
             default_roles: BTreeSet::new(),
             policy: LoginPolicy::default(),
             reads: ReadPreference::default(),
+            repartition_bytes_max: None,
         }
     }
 

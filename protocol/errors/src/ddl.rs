@@ -161,10 +161,17 @@ area! {
         "ALTER TABLE {table}: a table comment cannot change the sharding rule; create a new table and copy \
          the rows";
 
-    /// These clauses move rows between tables inside one server, so they would affect one shard only.
+    /// These clauses move rows between tables inside one server. Rows stay on their shards, so both tables must
+    /// be placed alike.
     ExchangePartition { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ALTER TABLE {table}: CONVERT PARTITION is not supported, and EXCHANGE PARTITION requires two \
-         unsharded tables on the same shard; copy the rows instead";
+         tables with the same sharding rule or on the same shard; copy the rows instead";
+
+    /// A partition of a table on several shards can be archived into an empty table. Rows cannot enter the
+    /// partition that way, because one shard could reject them after another has accepted its own.
+    ExchangeAcrossShards { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "ALTER TABLE {table}: cannot exchange the partition on all shards because {why}; copy the rows with \
+         INSERT ... SELECT instead";
 
     /// The schema change timed out waiting for a metadata lock: a transaction is using the table on one of
     /// its shards.

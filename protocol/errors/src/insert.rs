@@ -87,7 +87,7 @@ area! {
         "Cannot generate an AUTO_INCREMENT value: {why}";
 
     /// ON DUPLICATE KEY UPDATE runs on the shard of the target row, where the columns of the SELECT are not
-    /// available. The exception is a column that is inserted unchanged into a column of the same type.
+    /// available. The exception is a column whose values are inserted unchanged.
     DuplicateFromSource { column: String, table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ON DUPLICATE KEY UPDATE refers to {column}, which is not a column of {table}; insert the value and \
          refer to it with VALUES(column)";

@@ -39,6 +39,18 @@ area! {
         "This statement would copy more than {max} {what} between shards (pool.{setting}); add the sharding \
          key or more selective conditions, or raise the limit";
 
+    /// A repartition fills temporary tables on all shards. Their size is limited, so that one statement cannot
+    /// fill a server's disk.
+    RepartitionLimit { max: u64, shard: String } = ER_CAPACITY_EXCEEDED, Unsupported, No:
+        "This statement would put more than {max} bytes into temporary tables on shard {shard} \
+         (pool.repartition_bytes_max); add more selective conditions, or raise the user's limit with \
+         shardctl user set --repartition-bytes-max";
+
+    /// A repartition cannot tell which other values equal this one, such as a zero date. The statement is
+    /// gathered instead, so clients do not get this error.
+    RepartitionKey { table: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "The rows of {table} cannot be repartitioned because of a value: {why}; exclude its rows";
+
     /// A join that is not on the sharding keys needs the rows of one side copied. A lookup join needs few
     /// rows, and a broadcast join one small side and autocommit.
     JoinTooLarge { tables: String, max: u64, what: &'static str, setting: &'static str, change: String }

@@ -11,7 +11,7 @@ area! {
 
     /// The statement runs as a staged write: first on temporary tables, which have no triggers, and then its
     /// changes are applied to the shards. Triggers would see different changes than on a single server if the
-    /// statement is an UPDATE, changes multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
+    /// statement changes a key or multiple tables, uses IGNORE or RETURNING, or relies on a BEFORE
     /// trigger to correct a row that the temporary table rejects. Read the keys and new values with SELECT
     /// ... FOR UPDATE, and write the rows in the same transaction.
     StagedTrigger { table: String, why: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
@@ -34,6 +34,12 @@ area! {
     StagedWithoutKey { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "This cross-shard write is not supported because {table} has no primary key; add one, or modify the \
          rows of one sharding key value at a time";
+
+    /// On MySQL, a cross-shard UPDATE can change a table through two references only if they match different
+    /// rows.
+    StagedOverlap { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
+        "This cross-shard UPDATE may change one row of {table} through two references; use one statement \
+         for each";
 
     /// A staged write locks the rows that it reads, so they should still exist when its changes are applied.
     /// The statement was rolled back.

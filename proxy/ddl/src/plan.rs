@@ -53,6 +53,10 @@ pub(crate) enum Step {
     CopyCollation(ShardId),
     /// Checks that every row has a value in a column that becomes AUTO_INCREMENT.
     CheckIds(String),
+    /// Checks that no shard has a row of this table.
+    CheckEmpty(TableName),
+    /// Raises the sequence of this table above the ids that it has received.
+    RaiseSequence(TableName),
     /// Sorts the rows of a table without a primary key, so that replicas number them as their primary does.
     SortRows,
     /// Checks that the rows of all shards fit the new definition.

@@ -70,6 +70,11 @@ fn future_of<'a>(
         Step::GrantDatabase(name) => databases::grant(cx, job, name).boxed_local(),
         Step::CopyCollation(source) => databases::copy_collation(cx, job, *source).boxed_local(),
         Step::CheckIds(column) => validation::check_ids(cx, job, column).boxed_local(),
+        Step::CheckEmpty(table) => validation::check_empty(cx, job, table).boxed_local(),
+        Step::RaiseSequence(table) => {
+            async move { sequences::follow_shards(cx, &*cx.table(table)?, false).await }
+                .boxed_local()
+        }
         Step::SortRows => new_ids::sort_rows(cx, job).boxed_local(),
         Step::RepublishRows => new_ids::republish_rows(cx, job, after).boxed_local(),
         Step::Validate(rows) => validation::validate(cx, job, rows).boxed_local(),

@@ -13,6 +13,7 @@ pub(crate) mod planned_statement;
 pub(crate) mod prepare_metadata;
 pub(crate) mod query_plan;
 pub(crate) mod record_stats;
+pub(crate) mod repartition_choice;
 pub(crate) mod replica_read;
 mod scatter;
 mod stale_types;

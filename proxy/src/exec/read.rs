@@ -11,6 +11,7 @@ pub(crate) mod lookup_join;
 pub(crate) mod merge;
 mod output;
 pub(crate) mod partial_aggregate;
+pub(crate) mod repartition;
 mod row_layout;
 pub(crate) mod scatter;
 mod sort;

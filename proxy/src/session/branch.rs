@@ -45,8 +45,8 @@ pub(crate) struct Pins {
     pub stored_variables: bool,
     /// The session has requested per-connection status counters.
     pub counters: bool,
-    /// The temporary tables of a broadcast join hide real tables, until the statement ends.
-    pub broadcast: bool,
+    /// The temporary tables of a broadcast or a repartition hide real tables, until the statement ends.
+    pub intermediate_tables: bool,
 }
 
 impl Pins {
@@ -63,7 +63,7 @@ impl Pins {
             (self.cursor, "cursor"),
             (self.stored_code || self.stored_variables, "stored program"),
             (self.counters, "SHOW STATUS"),
-            (self.broadcast, "broadcast join"),
+            (self.intermediate_tables, "intermediate result"),
         ]
         .into_iter()
         .filter(|(yes, _)| *yes)

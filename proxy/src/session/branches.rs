@@ -210,10 +210,10 @@ impl Branches {
         self.list.retain(|b| b.open || b.pins != only_handler);
     }
 
-    /// Closes the connections that still have the temporary tables of a broadcast join.
-    pub(crate) fn discard_broadcast(&mut self) {
-        for branch in self.list.iter_mut().filter(|b| b.pins.broadcast) {
-            branch.pins.broadcast = false;
+    /// Closes the connections that still have the temporary tables of a broadcast or a repartition.
+    pub(crate) fn discard_intermediate_tables(&mut self) {
+        for branch in self.list.iter_mut().filter(|b| b.pins.intermediate_tables) {
+            branch.pins.intermediate_tables = false;
             self.lost_locks |= branch.abandon();
         }
     }

@@ -103,14 +103,14 @@ impl Steps {
         !self.used.borrow().is_empty()
     }
 
-    /// Waits for the operation; `Branches::after_steps` must follow. `scratch` is an extra connection that
-    /// the operation uses, which is closed on failure.
+    /// Waits for the operation; `Branches::after_steps` must follow. `scratch` has the extra connections
+    /// that the operation uses, which are closed on failure.
     pub(crate) async fn wait<T>(
         &self,
         worker: &Worker,
         io: &ClientIo,
         info: &SessionInfo,
-        scratch: Option<ServerThread>,
+        scratch: impl IntoIterator<Item = ServerThread>,
         work: impl Future<Output = Result<T, ExecError>>,
     ) -> Result<T, ExecError> {
         let mut work = pin!(work);
@@ -128,7 +128,10 @@ impl Steps {
         }
         self.phase.set(Phase::Interrupted);
         // Boxed, since few statements get here.
-        let ending = Box::pin(timeout(grace(worker), self.end(scratch, work)));
+        let ending = Box::pin(timeout(
+            grace(worker),
+            self.end(Vec::from_iter(scratch), work),
+        ));
         match cancellable_by_close(worker, io, info, ending).await? {
             // The operation rolled back the transaction, and its error reports that.
             Ok(Err(error)) if !self.has_branches() => Err(error),
@@ -141,7 +144,7 @@ impl Steps {
     /// it cannot release that connection meanwhile.
     async fn end<T>(
         &self,
-        scratch: Option<ServerThread>,
+        scratch: Vec<ServerThread>,
         mut work: Pin<&mut impl Future<Output = T>>,
     ) -> T {
         let mut pause = SHORT_STEP;

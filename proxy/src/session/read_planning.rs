@@ -18,12 +18,14 @@ pub(crate) enum PlanMode {
     Gather,
     /// Joins are planned as if their tables were large.
     Broadcast,
+    /// A repartition wherever one applies, whatever the sizes of the tables.
+    Repartition,
 }
 
 impl PlanMode {
     /// Parses a value of the variable, ignoring case.
     pub(crate) fn named(value: &str) -> Option<Self> {
-        let mut all = [Self::Auto, Self::Gather, Self::Broadcast].into_iter();
+        let mut all = [Self::Auto, Self::Gather, Self::Broadcast, Self::Repartition].into_iter();
         all.find(|mode| mode.name().eq_ignore_ascii_case(value))
     }
 
@@ -33,6 +35,7 @@ impl PlanMode {
             Self::Auto => "auto",
             Self::Gather => "gather",
             Self::Broadcast => "broadcast",
+            Self::Repartition => "repartition",
         }
     }
 }

@@ -37,8 +37,7 @@ impl Session {
             self.worker.shared.recovery.purge_queue.flush_tables_soon();
         }
         // A statement that was cancelled may not have cleaned up.
-        self.branches.discard_broadcast();
-        self.branches.resume().await;
+        self.branches.resume_all().await;
         let done = self.branches.finish_statement(done).await;
         self.client.release |= self.branches.lost_locks;
         self.client.ids.end_statement();

@@ -5,6 +5,7 @@ use crate::cached_plan::WriteSet;
 use crate::exec::Run;
 use crate::exec::dispatch::admission::check_safe_update;
 use crate::exec::dispatch::planned_statement::PlannedText;
+use crate::exec::dispatch::repartition_choice::{self, GatherSize};
 use crate::exec::dispatch::statement::run_substitute;
 use crate::exec::dispatch::{plan_choice, replica_read, stored_functions};
 use crate::exec::sink::DiscardSink;
@@ -14,7 +15,7 @@ use crate::show::send_result;
 use crate::show::sharding_advice::advice;
 use catalog::{Capability, Placement};
 use errors::ReadError;
-use router::bind::explain::explain;
+use router::bind::explain::explain_chosen;
 use router::parse::statement_flags::StoredCalls;
 use router::parse::tokens::is_word;
 use router::plan::select::strategy::PlanChoice;
@@ -57,8 +58,21 @@ pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
     let replanned = stored_functions::plan(session, inner).await?;
     let plan = replanned.as_deref().unwrap_or(inner.plan);
     let mut choice = PlanChoice::default();
+    let mut chosen = None;
     if let Plan::Query(f) = &plan.plan {
-        choice = plan_choice::choose(session, f, choice, Run { plan, ..inner }).await?;
+        let inner = Run { plan, ..inner };
+        choice = plan_choice::choose(session, f, choice, inner).await?;
+        if let Ok(operator) = f.route(&plan_choice::context(session, inner, choice)) {
+            chosen = Box::pin(repartition_choice::instead_of(
+                session,
+                f,
+                &operator,
+                choice,
+                GatherSize::Unknown,
+                inner,
+            ))
+            .await?;
+        }
     }
     let calls = match replanned.as_deref().map(|replanned| &replanned.plan) {
         Some(Plan::Query(f)) => f.flags.stored_calls,
@@ -78,7 +92,7 @@ pub(crate) async fn run(session: &mut Session, at: usize, run: Run<'_>) -> ExecR
     cx.args.tokens = &lexed.tokens;
     let mut set = ResultSet::with_text_columns(&["Item", "Value"]);
     let mut sent = None;
-    for (item, value) in explain(&planned, &cx, Some(ctx)) {
+    for (item, value) in explain_chosen(&planned, &cx, Some(ctx), chosen) {
         // A merge changes the statement before the shards translate it.
         if item == "sql"
             && value

@@ -32,7 +32,7 @@ impl<'a> Analysis<'a> {
     }
 
     /// The query of a derived table or CTE, unless a column list renames its columns.
-    pub(super) fn query_with_own_names(&self, i: TableInstanceId) -> Option<QueryId> {
+    pub(crate) fn query_with_own_names(&self, i: TableInstanceId) -> Option<QueryId> {
         self.query_of(i).filter(|_| self.column_list(i).is_empty())
     }
 

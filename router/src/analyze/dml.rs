@@ -138,10 +138,7 @@ pub(crate) fn check_reference_write(
 pub(crate) fn may_change(block: &Block<'_>, instance: &TableInstance) -> bool {
     let is_named = |parts: &[&Ident]| {
         let name = parts.last().map(|i| i.value.as_str());
-        name.is_some_and(|n| {
-            let table = instance.table().map(|t| t.name.table.as_str());
-            n.is_name(&instance.alias) || table == Some(n)
-        })
+        name.is_some_and(|n| n.is_name(&instance.alias))
     };
     match block.kind {
         BlockKind::Update(_) => block.assignments.iter().any(|a| match a.column.as_slice() {

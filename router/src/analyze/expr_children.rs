@@ -297,7 +297,7 @@ pub(crate) fn plain_arguments<const N: usize>(function: &Function) -> Option<[&E
 }
 
 /// `expr` and all expressions within it, outside subqueries.
-pub(super) fn subexpressions(expr: &Expr) -> Vec<&Expr> {
+pub(crate) fn subexpressions(expr: &Expr) -> Vec<&Expr> {
     let mut out = Vec::new();
     let mut todo = vec![Part::Expr(expr)];
     while let Some(part) = todo.pop() {

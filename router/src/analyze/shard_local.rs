@@ -35,15 +35,32 @@ impl Analysis<'_> {
     /// Clears the obstacle if the statement only combines rows of the same key. Only the top-level order,
     /// limit and groups then remain to be merged.
     pub(crate) fn check_shard_local(&mut self) {
-        let is_certain = self.doubt.is_none() && self.is_understood && !self.has_unknown_syntax;
-        let calls_are_local = self.calls.iter().all(Call::is_shard_independent);
-        if self.obstacle.is_none() || !is_certain || !calls_are_local || self.sharded().is_empty() {
+        if self.obstacle.is_none() || !self.can_be_shard_local() {
             return;
         }
         if let Some((shard_local, obstacle)) = LocalityChecker::new(self).statement() {
             self.shard_local = Some(shard_local);
             self.obstacle = obstacle;
             self.needs_gather = false;
+        }
+    }
+
+    fn can_be_shard_local(&self) -> bool {
+        let is_certain = self.doubt.is_none() && self.is_understood && !self.has_unknown_syntax;
+        is_certain
+            && self.calls.iter().all(Call::is_shard_independent)
+            && !self.sharded().is_empty()
+    }
+
+    /// True if the rows that a write changes or inserts are the union of those that it finds on each shard.
+    pub(crate) fn is_shard_local_write(&self) -> bool {
+        let Some(first) = self.blocks.first().filter(|_| self.can_be_shard_local()) else {
+            return false;
+        };
+        let checker = LocalityChecker::new(self);
+        match first.query {
+            None => checker.statement().is_some(),
+            Some(_) => matches!(checker.query(0), Some(Distribution::Sharded(_))),
         }
     }
 

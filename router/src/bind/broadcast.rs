@@ -8,6 +8,8 @@ use crate::bind::operator::Operator;
 use crate::bind::scatter::ScatterEffect;
 use crate::plan::select::broadcast::Broadcast;
 use crate::plan::select::gather::GatherTable;
+use crate::plan::select::merge::Merge;
+use crate::plan::select::partial_aggregation::Partial;
 use crate::plan::select::strategy::Strategy;
 use crate::plan::{KeyedTable, Shards};
 
@@ -33,26 +35,43 @@ impl Broadcast {
         let shards = KeyedTable::shards_of_all(&self.local, &cx.args);
         let mut gather = self.gather.route(cx).ok()?;
         gather.gather_shard = *shards.first()?;
-        let children = match shards[..] {
-            [one] => vec![Operator::One(one)],
-            _ if self.is_scatter && cx.session.select_limit.is_none() => {
-                vec![Operator::scatter(shards.clone(), ScatterEffect::Read)]
-            }
-            _ => {
-                let merge = self.merge.as_ref().and_then(|m| m.route(cx, &shards));
-                let partial = self.partial.as_ref().and_then(|p| p.route(cx));
-                merge
-                    .map(|m| Operator::Merge(Box::new(m)))
-                    .into_iter()
-                    .chain(partial)
-                    .collect()
-            }
-        };
+        let children = colocated_operators(
+            &shards,
+            self.is_scatter,
+            self.merge.as_ref(),
+            self.partial.as_ref(),
+            cx,
+        );
         (!children.is_empty()).then_some(BroadcastRoute {
             shards,
             gather,
             children,
         })
+    }
+}
+
+/// The operators that may run a shard-local query on `shards`, in order of preference.
+pub(super) fn colocated_operators(
+    shards: &Shards,
+    is_scatter: bool,
+    merge: Option<&Merge>,
+    partial: Option<&Partial>,
+    cx: &RouteContext<'_>,
+) -> Vec<Operator> {
+    match shards[..] {
+        [one] => vec![Operator::One(one)],
+        _ if is_scatter && cx.session.select_limit.is_none() => {
+            vec![Operator::scatter(shards.clone(), ScatterEffect::Read)]
+        }
+        _ => {
+            let merge = merge.and_then(|m| m.route(cx, shards));
+            let partial = partial.and_then(|p| p.route(cx));
+            merge
+                .map(|m| Operator::Merge(Box::new(m)))
+                .into_iter()
+                .chain(partial)
+                .collect()
+        }
     }
 }
 

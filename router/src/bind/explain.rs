@@ -10,6 +10,7 @@ use crate::bind::filter::FilterText;
 use crate::bind::insert::global_keys::InsertKeys;
 use crate::bind::insert::split::PartSql;
 use crate::bind::node::{Child, Node};
+use crate::bind::operator::Operator;
 use crate::plan::global_keys::{GlobalKeys, KeyEnforcement};
 use crate::plan::select::strategy::PlanChoice;
 use crate::plan::{Access, InsertPlan, ListPlan, Pin, Plan, PlannedStatement, QueryPlan, Target};
@@ -28,6 +29,8 @@ pub struct Explanation<'a> {
     planner: Option<PlanContext<'a>>,
     /// The plan that the operators were bound from.
     pub(super) query: Option<&'a QueryPlan>,
+    /// The operator that the estimates have chosen instead of the plan's own.
+    chosen: Option<Operator>,
     depth: usize,
     lines: Lines,
 }
@@ -79,7 +82,7 @@ impl<'a> Explanation<'a> {
 
     fn query(&mut self, query: &'a QueryPlan) {
         let cx = self.cx;
-        let operator = query.route(&cx);
+        let operator = self.chosen.take().map_or_else(|| query.route(&cx), Ok);
         self.query = Some(query);
         let kind = operator.as_ref().map_or("refuse", |o| o.properties().name);
         self.put("kind", kind);
@@ -167,10 +170,21 @@ pub fn explain(
     cx: &RouteContext<'_>,
     planner: Option<PlanContext<'_>>,
 ) -> Lines {
+    explain_chosen(planned, cx, planner, None)
+}
+
+/// Like [`explain`], with the operator that the estimates have chosen, if any.
+pub fn explain_chosen(
+    planned: &PlannedStatement,
+    cx: &RouteContext<'_>,
+    planner: Option<PlanContext<'_>>,
+    chosen: Option<Operator>,
+) -> Lines {
     let mut out = Explanation {
         cx: *cx,
         planner,
         query: None,
+        chosen,
         depth: 0,
         lines: Vec::new(),
     };

@@ -20,6 +20,7 @@ use crate::plan::Shards;
 use crate::plan::select::gather::full_text::{self, FullTextPredicates};
 use crate::plan::select::gather::tie_breakers::TieBreakers;
 use crate::plan::select::gather::{Gather, GatherTable, RowLocation, locking};
+use crate::plan::select::repartition::Partitioning;
 use crate::plan::select::strategy::Strategy;
 use catalog::{Capability, ShardId, TableName};
 use errors::ReadError;
@@ -55,6 +56,13 @@ impl GatherTableRoute {
     /// True if the rows are read with SKIP LOCKED.
     pub fn skips_locked(&self) -> bool {
         self.table.lock.is_some_and(|lock| lock.skips)
+    }
+
+    /// The fetches, including those of the fallback.
+    pub(super) fn all_fetches_mut(&mut self) -> impl Iterator<Item = &mut TableFetch> {
+        self.fetches
+            .iter_mut()
+            .chain(self.fallback_fetches.iter_mut().flatten())
     }
 
     /// Disables all pushdown for this table.
@@ -122,6 +130,8 @@ pub struct GatherRoute {
     pub tie_breakers: Option<TieBreakers>,
     /// Set if the first rows of the join's leading table may suffice.
     pub leading: Option<LeadingRoute>,
+    /// Set if the rows are distributed over several shards, of which `gather_shard` is the first.
+    pub partitioning: Option<Partitioning>,
 }
 
 impl GatherRoute {
@@ -141,11 +151,7 @@ impl GatherRoute {
     /// shards sort with the default length and would return different first rows.
     pub fn disable_string_limit_pushdown(&mut self) {
         for copied in &mut self.tables {
-            let all = copied
-                .fetches
-                .iter_mut()
-                .chain(copied.fallback_fetches.iter_mut().flatten());
-            for fetch in all.filter(|f| f.sorts_strings) {
+            for fetch in copied.all_fetches_mut().filter(|f| f.sorts_strings) {
                 fetch.first = None;
                 fetch.is_total = false;
             }
@@ -168,7 +174,7 @@ impl GatherRoute {
     pub fn shards<C: FromIterator<ShardId>>(&self) -> C {
         let sources = self.tables.iter().flat_map(|t| t.shards.iter());
         let mut all: BTreeSet<ShardId> = sources.copied().collect();
-        all.insert(self.gather_shard);
+        all.extend(self.destinations());
         all.into_iter().collect()
     }
 }
@@ -238,6 +244,7 @@ impl Gather {
             return Err(ReadError::CannotGather { why, block }.into());
         }
         Ok(GatherRoute {
+            partitioning: None,
             leading,
             tie_breakers: self.tie_breakers.clone(),
             gather_shard,

@@ -9,6 +9,7 @@ use crate::bind::merge::MergeRoute;
 use crate::bind::node::{Node, Properties};
 use crate::bind::partial_aggregation::PartialRoute;
 use crate::bind::reference_locks::KeyLockRoute;
+use crate::bind::repartition::RepartitionRoute;
 use crate::bind::scatter::{AnyShard, ScatterEffect, ScatterRoute};
 use crate::bind::staged_write::StageRoute;
 use crate::bind::subquery::SubqueriesRoute;
@@ -37,6 +38,8 @@ pub enum Operator {
     LookupJoin(Box<LookupJoinRoute>),
     /// Small tables are copied to the shards of a large one, which then run the statement.
     Broadcast(Box<BroadcastRoute>),
+    /// Rows are redistributed by the key that combines them, and all shards then run the statement.
+    Repartition(Box<RepartitionRoute>),
     /// The rows are looked up by id, and their shard runs the statement.
     Lookup(Box<LookupRoute>),
     /// The rows of an input are inserted.
@@ -63,6 +66,7 @@ impl Operator {
             Self::Subqueries(route) => &**route,
             Self::LookupJoin(route) => &**route,
             Self::Broadcast(route) => &**route,
+            Self::Repartition(route) => &**route,
             Self::Lookup(route) => &**route,
             Self::InsertSelect(route) => &**route,
             Self::Gather(route) => &**route,

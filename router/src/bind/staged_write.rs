@@ -13,8 +13,9 @@ use crate::bind::node::{Node, Properties, Steps};
 use crate::bind::operator::Operator;
 use crate::parse::value_source::ValueSource;
 use crate::plan::dml::staged_write::{
-    AssignedId, StagedEffect, StagedWrite, TrackedChange, Upsert,
+    AssignedId, SelfUpdate, StagedEffect, StagedWrite, TrackedChange, Upsert,
 };
+use crate::plan::select::strategy::Strategy;
 use catalog::{
     Catalog, KeyColumn, KeyType, KeyUsage, KeyValue, Placement, ShardId, Table, TableName,
 };
@@ -121,6 +122,13 @@ impl TrackedChange {
     }
 }
 
+impl SelfUpdate {
+    /// A query on the staging table that returns a row if both references to it match one row.
+    pub fn overlap_query(&self, args: &Args<'_>) -> FilterText {
+        self.overlap.render(args)
+    }
+}
+
 impl AssignedId {
     /// The id, unless the row has it already or the column cannot hold it.
     pub fn new_id(&self, args: &Args<'_>) -> Option<u64> {
@@ -198,9 +206,14 @@ fn equal(
 
 impl Node for StageRoute {
     fn properties(&self) -> Properties<'_> {
+        let is_partitioned = self.gather.partitioning.is_some();
         Properties {
-            name: "staged write",
-            strategy: None,
+            name: if is_partitioned {
+                "repartitioned write"
+            } else {
+                "staged write"
+            },
+            strategy: is_partitioned.then_some(Strategy::Repartition),
             steps: Steps::Internal,
             ..self.gather.properties()
         }

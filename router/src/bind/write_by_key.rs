@@ -33,6 +33,8 @@ pub struct WriteByKeyRoute {
     pub query: Option<FilterText>,
     head: FilterText,
     order: FilterText,
+    /// For a table without a primary key: the WHERE clause that each shard repeats.
+    condition: Option<FilterText>,
     /// The values that every row must already have, by their position in the input.
     restated: BTreeMap<usize, Option<StoredValue>>,
 }
@@ -82,6 +84,10 @@ impl WriteByKey {
                 query,
                 head,
                 order: self.order.render(args),
+                condition: self
+                    .condition
+                    .as_ref()
+                    .map(|condition| condition.render(args)),
                 restated,
             }
         })
@@ -117,7 +123,16 @@ impl WriteByKeyRoute {
             JoinKeyType::of(&keys.columns[*at].column) != Some(JoinKeyType::DateTime)
                 || row[*at].as_deref().is_none_or(is_datetime)
         };
-        keys.primary()?.columns.iter().all(is_valid).then_some(row)
+        keys.primary()
+            .iter()
+            .flat_map(|key| &key.columns)
+            .all(is_valid)
+            .then_some(row)
+    }
+
+    /// True if the input's rows have no keys, and only tell how many rows each shard writes.
+    pub fn counts_rows(&self) -> bool {
+        self.condition.is_some()
     }
 
     /// True if the statement leaves the sharding key and the id of `row` as they are.
@@ -129,12 +144,23 @@ impl WriteByKeyRoute {
 
     /// The statement that writes `rows`.
     pub fn statement<'r>(&self, rows: impl Iterator<Item = &'r RowValues>) -> FilterText {
+        if let Some(condition) = &self.condition {
+            return self.statement_with_limit(condition, &rows.count().to_string());
+        }
         let keys = &self.target.keys;
         let values = Vec::from_iter(rows.filter_map(|row| keys.primary()?.value(row)));
         match keys.primary().filter(|_| !values.is_empty()) {
             Some(key) => self.statement_where(&keys.row_condition(key, &Vec::from_iter(&values))),
             None => self.statement_where("FALSE"),
         }
+    }
+
+    fn statement_with_limit(&self, condition: &FilterText, rows: &str) -> FilterText {
+        let mut sql = self.head.clone();
+        sql.push(condition);
+        sql.push(&self.order);
+        sql.push_str(&format!(" LIMIT {rows}"));
+        sql
     }
 
     fn statement_where(&self, condition: &str) -> FilterText {
@@ -148,7 +174,11 @@ impl WriteByKeyRoute {
 impl Node for WriteByKeyRoute {
     fn properties(&self) -> Properties<'_> {
         Properties {
-            name: "write by primary key",
+            name: if self.counts_rows() {
+                "write by row count"
+            } else {
+                "write by primary key"
+            },
             shards: &self.shards,
             strategy: Some(Strategy::WriteByKey),
             steps: Steps::Internal,
@@ -157,10 +187,11 @@ impl Node for WriteByKeyRoute {
     }
 
     fn describe(&self, out: &mut Explanation<'_>) {
-        out.put(
-            "sql",
-            String::from_utf8_lossy(&self.statement_where("?").text),
-        );
+        let sql = match &self.condition {
+            Some(condition) => self.statement_with_limit(condition, "?"),
+            None => self.statement_where("?"),
+        };
+        out.put("sql", String::from_utf8_lossy(&sql.text));
         let with_ids = false;
         out.global_keys(&self.target.keys, with_ids);
     }

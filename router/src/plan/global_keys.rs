@@ -122,7 +122,7 @@ impl GlobalKeys {
     }
 
     /// Tracks only the sharding key; `None` if the definition has no column types.
-    fn without_keys(table: &Arc<Table>) -> Option<Self> {
+    pub(crate) fn without_keys(table: &Arc<Table>) -> Option<Self> {
         let mut all = Self {
             table: table.clone(),
             columns: Vec::new(),

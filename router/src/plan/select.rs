@@ -7,6 +7,7 @@ pub mod lookup_join;
 pub mod merge;
 pub mod partial_aggregation;
 pub mod read_plan;
+pub mod repartition;
 pub(crate) mod sql_template;
 pub mod strategy;
 pub mod subquery;

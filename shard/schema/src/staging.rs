@@ -2,6 +2,7 @@
 //! the server applies when it stores a row in the real table.
 
 use crate::temp_table::{UnsupportedDefinition, check_column, checked_options};
+use router::plan::dml::staged_write::MATCHED_COLUMN;
 use router::plan::dml::staged_write::{ROW_COLUMN, StagingDefinition};
 use sql::Flavor;
 use sql::ident::quote_name;
@@ -12,6 +13,8 @@ use sql::shown_table::{ShownTable, TableItem, TableItemKind};
 pub enum StagingMode {
     /// Existing rows are updated or deleted. Keys are retained to detect duplicates.
     Update,
+    /// Like [`Self::Update`], with a column in which the statement marks the rows that it matches.
+    MarkedUpdate,
     /// New rows are inserted. Keys are omitted, because duplicates are detected on the destination shards.
     /// The AUTO_INCREMENT column is nullable.
     Insert,
@@ -64,6 +67,9 @@ pub fn staging_table(
             parts.push(shown.slice(item.tokens.clone()));
         }
     }
+    if change == StagingMode::MarkedUpdate {
+        parts.push(format!("{MATCHED_COLUMN} BOOL NULL INVISIBLE"));
+    }
     let row = quote_name(ROW_COLUMN);
     parts.push(format!(
         "{row} BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE"
@@ -71,7 +77,7 @@ pub fn staging_table(
     parts.push(match change {
         // The server may require a primary key, and the table's own is omitted.
         StagingMode::Insert => format!("PRIMARY KEY ({row})"),
-        StagingMode::Update => format!("UNIQUE KEY {row} ({row})"),
+        StagingMode::Update | StagingMode::MarkedUpdate => format!("UNIQUE KEY {row} ({row})"),
     });
     out.create = format!(
         "CREATE TEMPORARY TABLE {}.{} ({}) ENGINE=InnoDB{}",
@@ -95,7 +101,7 @@ fn without_auto_increment(
         let replacement = match change {
             StagingMode::Insert if shown.is_any_word(at, &["AUTO_INCREMENT", "NOT", "NULL"]) => " ",
             // DEFAULT yields 0 for an AUTO_INCREMENT column, and an invisible column needs a default.
-            StagingMode::Update if shown.is_word(at, "AUTO_INCREMENT") => " DEFAULT 0 ",
+            _ if shown.is_word(at, "AUTO_INCREMENT") => " DEFAULT 0 ",
             _ => continue,
         };
         text.push_str(&shown.slice(from..at));

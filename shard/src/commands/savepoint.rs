@@ -21,7 +21,8 @@ impl ServerConn {
     /// Rolls back to a savepoint.
     pub async fn rollback_to(&mut self, name: &str) -> Result<(), ShardError> {
         let sql = format!("ROLLBACK TO SAVEPOINT {}", quote_name(name));
-        self.run_internal(&sql).await.map(drop)
+        let limit = self.timeouts().own().after(self.transaction_work);
+        self.run_within(&sql, limit).await.map(drop)
     }
 
     /// Releases a savepoint and all later ones.

@@ -2,8 +2,10 @@
 
 use crate::conn::{Effect, Section, ServerConn};
 use crate::error::ShardError;
+use crate::timeouts::SMALL_TRANSACTION;
 use catalog::Capability;
 use std::rc::Rc;
+use std::time::Duration;
 use wire::caps::SERVER_STATUS_IN_TRANS;
 use wire::framer::Expect;
 use wire::reply::ErrPacket;
@@ -117,6 +119,7 @@ impl ServerConn {
         self.unplan(Section::Transaction);
         self.write_step = None;
         self.has_logged_change = false;
+        self.transaction_work = Duration::ZERO;
         if let Some(next) = next {
             self.plan(Section::Transaction, &next.sql(), Effect::Characteristics);
         }
@@ -150,6 +153,11 @@ impl ServerConn {
     /// Returns true if the transaction was started by turning autocommit off, and must end by turning it on.
     pub fn begun_under_locks(&self) -> bool {
         self.begun == TransactionKind::UnderLocks
+    }
+
+    /// Returns true if the open transaction is so large that preparing or committing it may take a while.
+    pub fn has_large_transaction(&self) -> bool {
+        self.transaction_work > SMALL_TRANSACTION
     }
 
     /// Returns true if the connection has a prepared XA branch that has not ended.
@@ -191,7 +199,7 @@ impl ServerConn {
     /// Waits for the response to COMMIT. The inner error is the server's; after an outer error the outcome is
     /// unknown.
     pub async fn committed(&mut self) -> Result<Result<(), ErrPacket>, ShardError> {
-        let limit = self.timeouts().commit();
+        let limit = self.timeouts().commit().after(self.transaction_work);
         let response = self
             .read_response_within(Expect::Result, Some(limit))
             .await?;
@@ -280,7 +288,7 @@ impl ServerConn {
 
     /// Waits for the response to ROLLBACK.
     pub async fn rolled_back(&mut self) -> Result<(), ShardError> {
-        let limit = self.timeouts().own();
+        let limit = self.timeouts().own().after(self.transaction_work);
         let response = self
             .read_response_within(Expect::Result, Some(limit))
             .await?;

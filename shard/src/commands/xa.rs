@@ -151,7 +151,7 @@ impl ServerConn {
 
     /// Waits for the response to [`Self::send_prepare`].
     pub async fn prepared(&mut self) -> Result<(), ShardError> {
-        let limit = self.timeouts().commit();
+        let limit = self.timeouts().commit().after(self.transaction_work);
         let response = self
             .read_response_within(Expect::Result, Some(limit))
             .await?;

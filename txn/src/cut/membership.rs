@@ -63,7 +63,7 @@ pub(super) struct CutMembers {
 }
 
 fn probe() -> CommitsRequest {
-    CommitsRequest { gids: Vec::new() }
+    CommitsRequest::default()
 }
 
 impl ProxyMembership {

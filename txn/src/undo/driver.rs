@@ -21,6 +21,8 @@ const DECISIONS: &str = "shardwright_sys.branch";
 /// Metadata lock timeout: how long a statement waits for the transactions that use its table. All later
 /// statements queue behind it.
 const TABLE_WAIT_S: u32 = 1;
+/// Maximum number of undo log entries that one purge deletes, so that its commit delays no other.
+const PURGE_BATCH_SIZE: u64 = 10_000;
 /// Maximum length of a stored conflict description, in characters.
 const OBSTACLE_CHARS_MAX: usize = 500;
 /// Consecutive failed attempts before a branch needs manual resolution. A single attempt may have hit a table
@@ -261,49 +263,52 @@ impl UndoConnection {
     }
 }
 
-/// Deletes the undo log and the provisional records of committed transactions. Safe to interrupt at any
-/// point.
+/// Makes provisional commits final, and deletes the first batch of their undo log from each table. Returns the
+/// tables that may have more. Safe to interrupt at any point: the sweep finds what is left.
 pub async fn purge_undo_log<'t>(
     conn: &mut ServerConn,
     gids: &[[u8; 16]],
     tables: impl IntoIterator<Item = &'t TableName>,
-) -> Result<(), ShardError> {
+) -> Result<Vec<TableName>, ShardError> {
+    delete_provisional(conn, gids).await?;
+    let mut unfinished = Vec::new();
     for table in tables {
-        delete_if_exists(conn, &purge(&undo_table(table), gids)).await?;
+        if purge_batch(conn, &undo_table(table), gids).await? {
+            unfinished.push(table.clone());
+        }
     }
-    // Delete the provisional record last: while it exists, recovery finds the branch.
-    let gids: Vec<String> = gids.iter().map(hex_bytes).collect();
-    let sql = format!(
-        "DELETE FROM {PROVISIONAL} WHERE gid IN ({})",
-        gids.join(", ")
-    );
-    conn.run(&sql).await.map(drop)
+    Ok(unfinished)
 }
 
-/// Makes one provisional commit final by purging it from all undo tables. This is atomic, because a
-/// concurrent undo would otherwise find a partial log.
+/// This must precede the purge of a log, because an undo would otherwise find a part of it.
+async fn delete_provisional(conn: &mut ServerConn, gids: &[[u8; 16]]) -> Result<(), ShardError> {
+    let gids = Vec::from_iter(gids.iter().map(hex_bytes)).join(", ");
+    conn.run(&format!("DELETE FROM {PROVISIONAL} WHERE gid IN ({gids})"))
+        .await
+        .map(drop)
+}
+
+/// Deletes some entries of finished transactions from an undo table. Returns true if there may be more.
+async fn purge_batch(
+    conn: &mut ServerConn,
+    log_table: &str,
+    gids: &[[u8; 16]],
+) -> Result<bool, ShardError> {
+    let sql = format!("{} LIMIT {PURGE_BATCH_SIZE}", purge(log_table, gids));
+    Ok(delete_if_exists(conn, &sql).await? >= PURGE_BATCH_SIZE)
+}
+
+/// Makes one provisional commit final, and purges it from all undo tables.
 pub(crate) async fn finalize_commit(
     conn: &mut ServerConn,
     gid: [u8; 16],
 ) -> Result<(), ShardError> {
     lock_records::signal_and_remove(conn, &[gid]).await?;
-    let log_tables = undo_tables_with(conn, &format!("undo_gid = {}", hex_bytes(gid))).await?;
-    conn.run("START TRANSACTION").await?;
-    let mut done = async || -> Result<(), ShardError> {
-        let gid_text = hex_bytes(gid);
-        let sql = format!("DELETE FROM {PROVISIONAL} WHERE gid = {gid_text}");
-        conn.run(&sql).await?;
-        for log_table in &log_tables {
-            delete_if_exists(conn, &purge(log_table, &[gid])).await?;
-        }
-        conn.run("COMMIT").await.map(drop)
-    };
-    let done = done().await;
-    if done.is_err() {
-        // The connection may be reused for a retry.
-        let _ = conn.run("ROLLBACK").await;
+    delete_provisional(conn, &[gid]).await?;
+    for log_table in undo_tables_with(conn, &format!("undo_gid = {}", hex_bytes(gid))).await? {
+        while purge_batch(conn, &log_table, &[gid]).await? {}
     }
-    done
+    Ok(())
 }
 
 /// Deletes the undo log of transactions with a gid below `before` that committed without a provisional
@@ -319,9 +324,7 @@ pub async fn purge_abandoned(conn: &mut ServerConn, before: [u8; 16]) -> Result<
             "SELECT DISTINCT HEX(undo_gid) FROM {log_table} WHERE {is_abandoned} LIMIT 1000"
         );
         let gids = lock_records::transactions(conn, &sql).await?;
-        if !gids.is_empty() {
-            delete_if_exists(conn, &purge(&log_table, &gids)).await?;
-        }
+        while !gids.is_empty() && purge_batch(conn, &log_table, &gids).await? {}
     }
     Ok(())
 }

@@ -56,19 +56,25 @@ fn records_of(gids: &[[u8; 16]]) -> String {
     format!("{LOCK_TABLE} FORCE INDEX (gid) WHERE gid IN ({list})")
 }
 
-/// Deletes the lock records of committed transactions. Returns the transactions that still have some, locked
-/// by a writer that is waiting for the signal, or has seen it and may still roll back.
+/// Deletes the lock records of committed transactions, with at most `batches_max` statements. Returns the
+/// transactions that may still have some: beyond that limit, or locked by a writer that is waiting for the
+/// signal, or has seen it and may still roll back.
 pub(super) async fn remove(
     conn: &mut ServerConn,
     gids: &[[u8; 16]],
+    batches_max: usize,
 ) -> Result<Vec<[u8; 16]>, ShardError> {
     let theirs = records_of(gids);
     let delete = format!(
         "DELETE g FROM (SELECT mark FROM {theirs} LIMIT {BATCH_SIZE} FOR UPDATE SKIP LOCKED) AS unlocked \
          STRAIGHT_JOIN {LOCK_TABLE} AS g FORCE INDEX (PRIMARY) ON g.mark = unlocked.mark"
     );
-    while delete_if_exists(conn, &delete).await? >= BATCH_SIZE {}
-    transactions(conn, &format!("SELECT DISTINCT HEX(gid) FROM {theirs}")).await
+    for _ in 0..batches_max {
+        if delete_if_exists(conn, &delete).await? < BATCH_SIZE {
+            return transactions(conn, &format!("SELECT DISTINCT HEX(gid) FROM {theirs}")).await;
+        }
+    }
+    Ok(gids.to_vec())
 }
 
 /// Like `remove`, and signals the commit meanwhile. For callers that do not keep their connection.
@@ -77,7 +83,7 @@ pub(super) async fn signal_and_remove(
     gids: &[[u8; 16]],
 ) -> Result<(), ShardError> {
     signal_outcome(conn, COMMITTED, gids, &[]).await?;
-    if !remove(conn, gids).await?.is_empty() {
+    if !remove(conn, gids, usize::MAX).await?.is_empty() {
         tokio::time::sleep(SIGNAL_LATENCY).await;
         match remove_new_parents(conn, gids).await {
             // A writer is slow. The next sweep deletes the rest.

@@ -44,6 +44,9 @@ const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
 const ABANDONED_AGE: Duration = Duration::from_secs(600);
 /// Maximum number of transactions per statement.
 const BATCH_SIZE: usize = 200;
+/// Maximum number of statements that delete the lock records of these in one purge, so that a large
+/// transaction is purged in many small ones.
+const LOCK_BATCHES_MAX: usize = 10;
 /// Maximum number of queued transactions. Recovery finds the rest.
 const QUEUED_MAX: usize = 100_000;
 
@@ -325,10 +328,11 @@ impl<'a> Purger<'a> {
         };
         // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
         let mut with_locks = BTreeSet::new();
+        let mut unfinished = Vec::new();
         let mut conn = None;
         let mut last_success = Instant::now();
         loop {
-            if with_locks.is_empty() {
+            if with_locks.is_empty() && unfinished.is_empty() {
                 self.has_signalled.notified().await;
                 last_success = Instant::now();
             }
@@ -343,7 +347,8 @@ impl<'a> Purger<'a> {
             let batch = self.signalled.take();
             with_locks.extend(&batch.gids);
             let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
-            let work = async |conn: &mut ServerConn| purge(conn, &gids, &batch).await;
+            let work =
+                async |conn: &mut ServerConn| purge(conn, &gids, &batch, &mut unfinished).await;
             if let Some(still_locked) = self.with_conn(&mut conn, work).await {
                 with_locks = still_locked;
                 last_success = Instant::now();
@@ -353,6 +358,7 @@ impl<'a> Purger<'a> {
                 .fetch_sub(batch.gids.len(), Ordering::Relaxed);
             if last_success.elapsed() > FAILING_MAX || with_locks.len() > QUEUED_MAX {
                 with_locks.clear();
+                unfinished.clear();
             }
             let releasable = gids.into_iter().filter(|gid| !with_locks.contains(gid));
             self.releasable.borrow_mut().extend(releasable);
@@ -362,25 +368,35 @@ impl<'a> Purger<'a> {
 }
 
 /// Deletes the undo log of the transactions in `batch`, and the lock records of those `with_locks`. Returns
-/// the transactions that still have lock records.
+/// the transactions that still have lock records. Large logs wait in `unfinished`, whose last gets a turn.
 async fn purge(
     conn: &mut ServerConn,
     with_locks: &[[u8; 16]],
     batch: &Batch,
+    unfinished: &mut Vec<Batch>,
 ) -> Result<BTreeSet<[u8; 16]>, ShardError> {
     // Each commit would wait for the disk and a replica. Any part of the work may be committed alone.
     conn.run_write("START TRANSACTION").await?;
     let delete = async {
-        for gids in batch.gids.chunks(BATCH_SIZE) {
-            match driver::purge_undo_log(conn, gids, &batch.tables).await {
-                // An undo table is locked. That is left to recovery, and must not keep rows locked.
-                Err(ShardError::Server { .. }) => break,
-                other => other?,
+        let earlier = unfinished.pop();
+        for own in [batch].into_iter().chain(&earlier) {
+            for gids in own.gids.chunks(BATCH_SIZE) {
+                let tables = match driver::purge_undo_log(conn, gids, &own.tables).await {
+                    // An undo table is locked. That is left to the sweep, and must not keep rows locked.
+                    Err(ShardError::Server { .. }) => continue,
+                    other => BTreeSet::from_iter(other?),
+                };
+                if !tables.is_empty() && unfinished.len() < BATCH_SIZE {
+                    unfinished.push(Batch {
+                        gids: gids.to_vec(),
+                        tables,
+                    });
+                }
             }
         }
         let mut still_locked = BTreeSet::new();
         for gids in with_locks.chunks(BATCH_SIZE) {
-            still_locked.extend(lock_records::remove(conn, gids).await?);
+            still_locked.extend(lock_records::remove(conn, gids, LOCK_BATCHES_MAX).await?);
         }
         Ok(still_locked)
     };

@@ -45,13 +45,17 @@ pub(crate) enum Verb {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Choose whether replicas serve a user's reads, effective from the next statement.
+    /// Change one option of a user, effective from the next statement.
+    #[command(group = clap::ArgGroup::new("option").required(true))]
     Set {
         /// User name.
         name: String,
         /// Where reads run: primary, replica, or any (the primary and the replicas).
-        #[arg(long)]
-        reads: catalog::ReadPreference,
+        #[arg(long, group = "option")]
+        reads: Option<catalog::ReadPreference>,
+        /// Temporary space that one statement may use on each shard; 0 for pool.repartition_bytes_max.
+        #[arg(long, group = "option", value_name = "BYTES")]
+        repartition_bytes_max: Option<u64>,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -130,11 +134,17 @@ pub(crate) async fn run(client: &Client, verb: &Verb) -> CliResult {
         Verb::Set {
             name,
             reads,
+            repartition_bytes_max,
             options,
         } => {
             let name = name.clone();
-            let reads = *reads;
-            let command = UserCommand::SetReadPreference { name, reads };
+            let command = match *reads {
+                Some(reads) => UserCommand::SetReadPreference { name, reads },
+                None => UserCommand::SetRepartitionLimit {
+                    name,
+                    bytes_max: repartition_bytes_max.unwrap_or(0),
+                },
+            };
             (command, options, None)
         }
         Verb::Drop { name, options } => {
@@ -197,6 +207,14 @@ async fn show(client: &Client, name: Option<&String>) -> Result<u8, CliError> {
     table(&["user", "on", "privileges", "status"], rows);
     for user in list.iter().filter(|user| !user.reads.is_primary()) {
         println!("Read preference of {}: {}", user.name, user.reads);
+    }
+    for user in &list {
+        if let Some(bytes) = user.repartition_bytes_max {
+            println!(
+                "Repartition limit of {}: {bytes} bytes per shard",
+                user.name
+            );
+        }
     }
     Ok(0)
 }

@@ -103,6 +103,10 @@ impl Catalog {
                 tables.iter().try_for_each(|t| self.set_definition(t))?
             }
             Command::Accounts(changes) => self.change_accounts(changes)?,
+            Command::SetRepartitionLimit { name, bytes_max } => {
+                self.user_mut(name)?.repartition_bytes_max =
+                    Some(*bytes_max).filter(|bytes| *bytes > 0);
+            }
             Command::SetReadPreference { name, reads } => self.user_mut(name)?.reads = *reads,
             Command::Administrator(command) => self.change_administrators(command)?,
             Command::PutTrafficRule(rule) => self.put_traffic_rule(rule)?,

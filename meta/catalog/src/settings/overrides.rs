@@ -5,6 +5,8 @@ use super::{Setting, integer};
 /// The value of an override that is not set: each proxy uses its own file.
 pub const FROM_FILE: &str = "file";
 
+pub(crate) const REPARTITION_BYTES_MAX: &str = "pool.repartition_bytes_max";
+
 const DAY_MS: u64 = 86_400_000;
 const YEAR_S: u64 = 31_536_000;
 const SIZE_MAX: u64 = 1_000_000_000_000;
@@ -114,6 +116,12 @@ pub const OVERRIDES: &[Setting] = &[
         0,
         DAY_MS,
         "Timeout for a gather; 0 for no limit.",
+    ),
+    key(
+        REPARTITION_BYTES_MAX,
+        1,
+        SIZE_MAX,
+        "Maximum bytes that one repartition puts on each shard.",
     ),
     key(
         "pool.probe_wait_ms",

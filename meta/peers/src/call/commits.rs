@@ -40,10 +40,13 @@ pub struct ReleaseCommits {
 }
 
 /// Asks which of the given transactions a proxy is committing.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitsRequest {
     /// Global transaction ids, as clients see them.
     pub gids: Vec<String>,
+    /// Asks only about the transactions that are large, and so may take long to commit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_large: bool,
 }
 
 /// The stages of the commit lock, in order. Each also holds the writes of the one before.

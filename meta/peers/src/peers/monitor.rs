@@ -95,7 +95,7 @@ impl Inner {
     /// Takes no permit: calls that wait for one proxy must not make another look silent.
     async fn probe(self: Arc<Self>, proxy: ProxyView) {
         let sent = Instant::now();
-        let call = self.exchange(&proxy, CommitsRequest { gids: Vec::new() });
+        let call = self.exchange(&proxy, CommitsRequest::default());
         let reply = tokio::time::timeout(PROBE_TIMEOUT, call).await;
         let has_replied = matches!(reply, Ok(Ok(_) | Err(PeerError::Refused(_))));
         let replied = has_replied.then(Instant::now);

@@ -9,6 +9,7 @@ use super::shard_statement::{
 };
 use super::write_hold::{WriteHold, related_tables};
 use super::{DdlPlanner, JobScope, SchemaPlan, Step};
+use catalog::job::Effect;
 use catalog::{Capability, Placement, ShardId, Table, TableName};
 use router::plan::ddl::alter_method::AlterMethod;
 use serde::{Deserialize, Serialize};
@@ -174,6 +175,36 @@ impl DdlPlanner<'_> {
             plan.push(Step::BuildIndexes { before });
         }
         plan.finish(CatalogChange::AlteredTable(alter.entry.clone()))
+    }
+
+    /// Plans an EXCHANGE PARTITION on several shards with the table `archive`, which must be empty.
+    pub(crate) fn archive_partition(
+        self,
+        scope: JobScope,
+        table: &Table,
+        archive: TableName,
+        sql: &str,
+    ) -> SchemaPlan {
+        let mut plan = self.empty_plan(scope, Some(sql));
+        let objects = plan.scope.objects.clone();
+        plan.hold = WriteHold {
+            is_essential: true,
+            ..WriteHold::of(self.catalog, &objects, &[])
+        };
+        plan.related = Some(plan.hold.other_tables(self.catalog, &objects));
+        plan.push(Step::Drain);
+        plan.push(Step::DisableUndoLogs { buffers: true });
+        plan.push(Step::CheckEmpty(archive.clone()));
+        // If the archive is still empty, so was the partition, and a second exchange changes nothing.
+        plan.execute(ShardStatement {
+            locks: TableLocking::Briefly,
+            evidence: AppliedEvidence::Rows(archive.clone()),
+            ..ShardStatement::new(sql, self.first_alone(&plan.scope))
+        });
+        if table.auto_increment.is_some() {
+            plan.push(Step::RaiseSequence(archive));
+        }
+        plan.finish_with(Effect::Nothing)
     }
 
     fn alter_statement(self, scope: &JobScope, alter: &TableAlteration<'_>) -> ShardStatement {

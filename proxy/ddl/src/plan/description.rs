@@ -92,6 +92,10 @@ impl SchemaPlan {
                 let shard = catalog.shard_name(*shard);
                 return format!("give all shards the default collation of {shard}");
             }
+            Step::CheckEmpty(table) => return format!("check that {table} is empty"),
+            Step::RaiseSequence(table) => {
+                return format!("raise the AUTO_INCREMENT value of {table}");
+            }
             Step::CheckIds(column) => {
                 return format!("check that every row has a value in {column}");
             }

@@ -59,6 +59,8 @@ pub(crate) enum AppliedEvidence {
     Error,
     /// The definition of this table has changed.
     Definition(TableName),
+    /// This table, which was empty and gets no writes, has rows.
+    Rows(TableName),
 }
 
 /// Whether a statement may be sent again to a shard that may have applied it.

@@ -2,6 +2,7 @@
 //! the shards apply it or rebuilds the table online (docs/decisions/schema-changes.md).
 
 mod effect;
+mod exchange;
 mod inspection;
 mod method;
 mod rebuild;
@@ -15,9 +16,9 @@ use crate::failure::DdlResult;
 use crate::job::reservation::Reservation;
 use crate::plan::catalog_change::DeclaredKeys;
 use crate::text::{DdlText, ParsedDdl, actions_of};
+use catalog::Table;
 use catalog::definition::ForeignKey;
-use catalog::{Table, TableName};
-use errors::{ClientError, DdlError};
+use errors::ClientError;
 use router::plan::ddl::alter::check_alter;
 use schema::definition_change::retained_columns;
 use schema::global_index::alter::Alteration;
@@ -117,23 +118,18 @@ pub(super) async fn run(cx: &DdlContext<'_>, ddl: &Ddl, text: DdlText<'_>) -> Dd
     };
     let shards = cx.shards_of(request.table);
     check_charsets(cx, &sql, &shards).await?;
-    let reservation = Reservation::take(cx, objects_of(cx, request)?, &shards).await?;
-    Box::pin(method::run(cx, request, reservation)).await
-}
-
-fn objects_of(cx: &DdlContext<'_>, request: AlterRequest<'_>) -> DdlResult<Vec<TableName>> {
-    let table = request.table;
-    let mut objects = vec![table.name.clone()];
-    for action in request.actions {
-        // The other table's rows are replaced too, without row events in the binlog.
-        if let AlterAction::ExchangePartition(Some(other)) = action {
-            let other = cx.table(&cx.full_name(other)?)?;
-            if other.placement != table.placement {
-                let table = table.name.to_string();
-                return Err(DdlError::ExchangePartition { table }.into());
-            }
-            objects.push(other.name.clone());
-        }
+    // The other table's rows are replaced too, without row events in the binlog.
+    let other = exchange::other_table(cx, request)?.map(|other| other.name.clone());
+    let objects = [name].into_iter().chain(other.clone()).collect();
+    let reservation = Reservation::take(cx, objects, &shards).await?;
+    if let Some(archive) = other.filter(|_| shards.len() > 1) {
+        let plan = reservation.planner().archive_partition(
+            reservation.scope.clone(),
+            request.table,
+            archive,
+            &sql,
+        );
+        return reservation.run(cx, request.sent, &plan).await;
     }
-    Ok(objects)
+    Box::pin(method::run(cx, request, reservation)).await
 }

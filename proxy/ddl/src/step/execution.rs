@@ -71,7 +71,7 @@ pub(crate) async fn prepare(
         cx.interruptible(try_join_all(later.map(reach))).await??;
     }
     let mut checksums = Checksums::new();
-    if let AppliedEvidence::Definition(table) = &statement.evidence {
+    if let AppliedEvidence::Definition(table) | AppliedEvidence::Rows(table) = &statement.evidence {
         // The statement may still be running there.
         wait_until_unused(
             cx,
@@ -81,7 +81,14 @@ pub(crate) async fn prepare(
         )
         .await?;
         let read = async |shard: &ShardId| {
-            Ok::<_, ShardError>((*shard, checksum(&cx.show_create(*shard, table).await?)))
+            let sum = match statement.evidence {
+                AppliedEvidence::Rows(_) => cx
+                    .read_metadata(*shard, async |conn| conn.has_any_row(table).await)
+                    .await?
+                    .into(),
+                _ => checksum(&cx.show_create(*shard, table).await?),
+            };
+            Ok::<_, ShardError>((*shard, sum))
         };
         checksums.extend(
             cx.interruptible(try_join_all(shards.iter().map(read)))

@@ -53,6 +53,25 @@ pub(super) async fn check_ids(cx: &DdlContext<'_>, job: &ActiveJob, column: &str
     Ok(())
 }
 
+/// Refuses to exchange a partition with a table that has rows.
+pub(super) async fn check_empty(
+    cx: &DdlContext<'_>,
+    job: &ActiveJob,
+    other: &TableName,
+) -> DdlResult {
+    let check =
+        |shard: &ShardId| cx.read_metadata(*shard, async |conn| conn.has_any_row(other).await);
+    let found = cx
+        .interruptible(try_join_all(job.plan.scope.shards.iter().map(check)))
+        .await??;
+    if found.contains(&true) {
+        let table = job.plan.subject().to_string();
+        let why = format!("{other} is not empty");
+        return Err(DdlError::ExchangeAcrossShards { table, why }.into());
+    }
+    Ok(())
+}
+
 /// One validation.
 struct Validation<'a> {
     cx: &'a DdlContext<'a>,

@@ -3,6 +3,7 @@
 use super::internal_role;
 use super::operators::run_operator;
 use super::plan_choice::{choose, context};
+use super::repartition_choice::{self, GatherSize};
 use super::replica_read;
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, NoResult, RunQuery, Tree, exceeds_gather_limit};
@@ -10,7 +11,7 @@ use crate::exec::transaction::snapshot::StatementSnapshot;
 use crate::exec::transaction::{key_updates, read_isolation};
 use crate::session::{ExecError, ExecResult, Session};
 use errors::{AvailabilityError, Cause, ReadError};
-use router::plan::select::strategy::{PlanChoice, Strategy};
+use router::plan::select::strategy::{PlanChoice, Strategies, Strategy};
 use router::{Access, Operator, QueryPlan};
 use std::future::poll_fn;
 use std::pin::pin;
@@ -32,6 +33,8 @@ pub(super) struct Attempts {
     has_old_estimates: bool,
     /// Why a gather is forbidden; the statement's error unless another operator remains.
     pub gather_error: Option<ExecError>,
+    /// The error of an attempt that has copied too much to one shard; only a repartition can avoid it.
+    limit_error: Option<ExecError>,
     slot: Slot,
     /// Set up for all attempts by the first that spans shards, as is the watch for key updates.
     snapshot: Option<StatementSnapshot>,
@@ -45,6 +48,7 @@ impl Attempts {
             strategy: None,
             has_old_estimates: !run.plan.estimates.is_empty(),
             gather_error: None,
+            limit_error: None,
             slot: None,
             snapshot: None,
             run_query,
@@ -64,6 +68,7 @@ impl Attempts {
         {
             return Some(Err(error));
         }
+        let next = session.branches.next.clone();
         let attempt = async {
             if internal_role::has_internal_steps(&session.client, &operator, run)
                 && let Some(role) = Box::pin(internal_role::needed(session, run)).await?
@@ -78,7 +83,14 @@ impl Attempts {
         session.client.statement.choice = self.choice;
         match attempt {
             Ok(outcome) => Some(Ok(outcome)),
-            Err(why) => self.rule_out(why, query, run).err().map(Err),
+            Err(why) => {
+                let error = self.rule_out(why, query, run).err();
+                if error.is_none() && query.access != Access::Read {
+                    // SET TRANSACTION must apply to the next attempt too.
+                    session.branches.next = next;
+                }
+                error.map(Err)
+            }
         }
     }
 
@@ -121,6 +133,9 @@ impl Attempts {
                 self.strategy = operator.properties().strategy;
             }
         }
+        if self.strategy.is_some() || operator.properties().gather.is_some() {
+            operator = Box::pin(self.spread_if_large(session, query, operator, run)).await?;
+        }
         if self.slot.is_none() {
             self.slot = gather_slot(session, &operator).await?;
         }
@@ -137,6 +152,40 @@ impl Attempts {
         attempt
     }
 
+    /// Returns the repartition that replaces `operator`, or else `operator` unless it is known to be too large.
+    async fn spread_if_large(
+        &mut self,
+        session: &mut Session,
+        query: &QueryPlan,
+        operator: Operator,
+        run: Run<'_>,
+    ) -> Result<Operator, ExecError> {
+        let size = if self.limit_error.is_some() {
+            GatherSize::TooLarge
+        } else {
+            GatherSize::Unknown
+        };
+        if let Some(repartition) =
+            repartition_choice::instead_of(session, query, &operator, self.choice, size, run)
+                .await?
+        {
+            self.strategy = match repartition {
+                Operator::InsertSelect(_) if matches!(operator, Operator::InsertSelect(_)) => {
+                    self.strategy
+                }
+                _ => Some(Strategy::Repartition),
+            };
+            return Ok(repartition);
+        }
+        match self.limit_error.take() {
+            None => Ok(operator),
+            Some(error) => {
+                self.choice.declined.insert(Strategy::Repartition);
+                Err(error)
+            }
+        }
+    }
+
     /// Rules out the strategy or the estimates of an attempt, or returns the statement's error. Each can be
     /// ruled out only once, which bounds the attempts.
     fn rule_out(
@@ -148,6 +197,9 @@ impl Attempts {
         let strategy = self.strategy.take().filter(|own| self.choice.allows(*own));
         match (why, strategy) {
             (NoResult::Declined(_), Some(strategy)) => self.choice.declined.insert(strategy),
+            (NoResult::Failed(error), Some(Strategy::Repartition)) if needs_gather(&error) => {
+                self.choice.declined.insert(Strategy::Repartition);
+            }
             (NoResult::Unsupported(_), Some(strategy)) => {
                 self.choice.declined.insert(strategy);
                 let mut unsupported = run.plan.unsupported.get();
@@ -156,9 +208,14 @@ impl Attempts {
             }
             (NoResult::Failed(error), _) if exceeds_gather_limit(&error) => {
                 run.plan.estimates.clear();
-                if !std::mem::take(&mut self.has_old_estimates) || query.access != Access::Read {
+                if std::mem::take(&mut self.has_old_estimates) && query.access == Access::Read {
+                    return Ok(());
+                }
+                if self.limit_error.is_some() || !self.choice.allows(Strategy::Repartition) {
                     return Err(with_join_advice(query, error));
                 }
+                self.choice.declined = self.choice.declined.union(Strategies::BEFORE_REPARTITION);
+                self.limit_error = Some(error);
             }
             // Some locking reads gather only to lock fewer rows. Nothing has been read at this point.
             (NoResult::Failed(error), Some(Strategy::Gather)) if is_gather_forbidden(&error) => {
@@ -197,6 +254,11 @@ async fn gather_slot(session: &Session, operator: &Operator) -> Result<Slot, Exe
     let pool = session.worker.pool(shard)?;
     let waiting = session.worker.gather_slots.take(&pool);
     Ok(Some(session.cancellable(waiting).await??))
+}
+
+/// Returns true for the error of a repartition that a gather may not have.
+fn needs_gather(error: &ExecError) -> bool {
+    matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Read(ReadError::RepartitionKey { .. } | ReadError::GatherLimit { .. } | ReadError::GatherBinlogFormat { .. })))
 }
 
 fn is_gather_forbidden(error: &ExecError) -> bool {

@@ -66,6 +66,7 @@ fn execute<'a>(
         Operator::Subqueries(route) => Box::pin(route.execute(session, run, tree)),
         Operator::LookupJoin(route) => Box::pin(route.execute(session, run, tree)),
         Operator::Broadcast(route) => Box::pin(route.execute(session, run, tree)),
+        Operator::Repartition(route) => Box::pin(route.execute(session, run, tree)),
         Operator::Lookup(route) => Box::pin(route.execute(session, run, tree)),
         Operator::InsertSelect(route) => Box::pin(route.execute(session, run, tree)),
         Operator::Gather(route) => Box::pin(route.execute(session, run, tree)),

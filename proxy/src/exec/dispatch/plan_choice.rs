@@ -89,6 +89,9 @@ pub(crate) async fn choose(
         },
         keys_max: pool.gather_keys_max as u64,
     };
+    run.plan
+        .estimates
+        .note_gathered_rows(gather.fewest_rows(&estimates, limits.keys_max));
     let chosen = plan.read.choose(&gather, &estimates, limits);
     if chosen.large_table.is_none() {
         run.plan.estimates.note_small_tables();
@@ -106,7 +109,7 @@ fn ruled_out_by_session(
 ) -> Strategies {
     let mut out = Strategies::default();
     match client.plan_mode {
-        PlanMode::Auto => {}
+        PlanMode::Auto | PlanMode::Repartition => {}
         PlanMode::Gather => return Strategies::ALL_BUT_GATHER,
         PlanMode::Broadcast => out.insert(Strategy::LookupJoin),
     }
@@ -125,7 +128,7 @@ fn ruled_out_by_session(
 
 /// Returns true if the session's connections may get temporary tables. Replicas never do, so that they
 /// cannot log a transaction of their own.
-fn can_broadcast(session: &Session, query: &QueryPlan) -> bool {
+pub(super) fn can_broadcast(session: &Session, query: &QueryPlan) -> bool {
     snapshot::allows_temporary_tables(session, query)
         && session.client.statement.replica_demand.is_none()
         && session.branches.iter().all(|b| b.pins.is_empty())

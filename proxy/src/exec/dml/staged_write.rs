@@ -13,6 +13,9 @@ mod insert_select;
 mod response;
 mod returning;
 mod row_routing;
+mod self_update;
+mod staged_rows;
+mod triggered_update;
 mod update_delete;
 mod writer;
 
@@ -21,7 +24,9 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::exec::backend::relay::{Part, RelayOptions};
 use crate::exec::operator::{Attempt, Execute, Tree};
-use crate::exec::read::gather::connection::{GatherConn, copy_settings};
+use crate::exec::read::gather::connection::{
+    GatherConn, copy_settings, release_all, share_tables, threads,
+};
 use crate::exec::read::gather::final_query::run_request;
 use crate::exec::read::gather::source::run_steps;
 use crate::exec::read::gather::temp_tables::create_target;
@@ -34,8 +39,9 @@ use crate::session::settings::{UserVariables, is_on};
 use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{TransactionError, WriteError};
+use futures_util::future::try_join_all;
 use router::bind::staged_write::StageRoute;
-use router::plan::dml::staged_write::{StagedEffect, StagingDefinition, StagingTable};
+use router::plan::dml::staged_write::{StagedEffect, StagedWrite, StagingDefinition, StagingTable};
 use shard::{COPIED_ROW_BYTES_MAX, RowStream, ShardError, StreamEnd};
 use wire::reply::OkPacket;
 
@@ -113,100 +119,152 @@ async fn run_once(
     run: Run<'_>,
 ) -> Result<WriteResponse, ExecError> {
     check_read_only(session, route).await?;
-    let mut gather = GatherConn::open(session, route.gather.gather_shard, run.plan.flags).await?;
-    let gathered = row_copy::copy(
+    let staged = &route.staged;
+    let mut gathers =
+        GatherConn::open_all(session, &route.gather.destinations(), run.plan.flags).await?;
+    let gathered = row_copy::copy(session, &mut gathers, &route.gather, Some(staged), run).await?;
+    let mut changing = prepare_targets(session, &mut gathers, route, gathered.targets).await?;
+    let overlap = Box::pin(self_update::find_overlap(
         session,
-        &mut gather,
-        &route.gather,
-        Some(&route.staged),
+        &mut gathers[0],
+        staged,
         run,
-    )
+    ))
     .await?;
-    let changing = prepare_targets(session, &mut gather, route, gathered.targets).await?;
-    let result = if run.plan.flags.loads {
-        load_data(session, &mut gather, run).await
-    } else {
-        run_statement(session, &mut gather, run).await
-    };
-    let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(&route.staged, result)?;
-    if route.staged.upsert.is_some() {
-        // This id is a row number of the temporary table.
-        ok.last_insert_id = 0;
-    }
-    // New rows of a temporary table have unrelated ids.
-    let insert_id = match route.staged.effect {
-        StagedEffect::Changed if run.plan.flags.sets_last_insert_id => {
-            gather.conn()?.last_insert_id().await?
-        }
-        _ => None,
-    };
-    let mut response = WriteResponse {
-        insert_id,
-        ok,
-        diagnostics,
-        bytes: gathered.bytes,
-        returning: None,
-    };
+    let responses = stage(session, &mut gathers, staged, run).await?;
+    overlap.map_or(Ok(()), Err)?;
     let settings = copy_settings(&session.worker);
-    gather.conn()?.plan_session(&settings, None);
-    for staging in &changing {
-        match &route.staged.effect {
-            StagedEffect::Changed => {
-                let written =
-                    update_delete::write(session, &mut gather, staging, &route.staged, run).await;
-                // Changes that cannot be rolled back are not retried.
-                let cascaded = written.map_err(|error| {
-                    if changing.iter().all(|c| c.target.is_transactional) {
-                        error
-                    } else {
-                        error_mapping::refuse_if_ignored(&route.staged, error)
-                    }
-                })?;
-                response.ok.affected_rows = response.ok.affected_rows.saturating_sub(cascaded);
-            }
-            StagedEffect::Added(added) => {
-                insert::write(session, &mut gather, staging, added, run, &mut response).await?;
-            }
-        }
+    for gather in &mut gathers {
+        gather.conn()?.plan_session(&settings, None);
     }
-    if route.staged.effect == StagedEffect::Changed {
-        for staging in &changing {
-            Box::pin(index_entries::apply(
+    let mut response = WriteResponse {
+        bytes: gathered.bytes,
+        ..WriteResponse::default()
+    };
+    match &staged.effect {
+        StagedEffect::Changed => {
+            responses.into_iter().for_each(|part| response.append(part));
+            let duplicate = self_update::duplicate(staged, &changing[0]);
+            changing[0].extend(duplicate);
+            apply_changes(
                 session,
-                &mut gather,
-                staging,
-                &route.staged,
+                &mut gathers,
+                &changing[0],
+                staged,
                 run,
-            ))
+                &mut response,
+            )
             .await?;
         }
+        StagedEffect::Added(added) => {
+            for ((gather, own), mut part) in gathers.iter_mut().zip(&changing).zip(responses) {
+                for staging in own {
+                    insert::write(session, gather, staging, added, run, &mut part).await?;
+                }
+                response.append(part);
+            }
+        }
     }
-    finish_returning(session, gather, route, &changing, run, response).await
+    finish_returning(session, gathers, route, &changing[0], run, response).await
+}
+
+/// Runs the client's statement on the staging tables, and returns the response of each connection.
+async fn stage(
+    session: &mut Session,
+    gathers: &mut [GatherConn],
+    staged: &StagedWrite,
+    run: Run<'_>,
+) -> Result<Vec<WriteResponse>, ExecError> {
+    for gather in gathers.iter_mut() {
+        gather.triggered.clone_from(&staged.triggered);
+    }
+    let results = if run.plan.flags.loads {
+        vec![load_data(session, &mut gathers[0], run).await]
+    } else {
+        run_statement(session, gathers, run).await
+    };
+    let mut responses = Vec::new();
+    for (result, gather) in results.into_iter().zip(gathers) {
+        let (mut ok, diagnostics) = error_mapping::refuse_if_trigger(staged, result)?;
+        error_mapping::refuse_if_converted(staged, &ok)?;
+        if staged.upsert.is_some() {
+            // This id is a row number of the temporary table.
+            ok.last_insert_id = 0;
+        }
+        // New rows of a temporary table have unrelated ids.
+        let insert_id = match staged.effect {
+            StagedEffect::Changed if run.plan.flags.sets_last_insert_id => {
+                gather.conn()?.last_insert_id().await?
+            }
+            _ => None,
+        };
+        responses.push(WriteResponse {
+            insert_id,
+            ok,
+            diagnostics,
+            ..WriteResponse::default()
+        });
+    }
+    Ok(responses)
+}
+
+/// Writes the rows that an UPDATE or DELETE has changed in the staging tables to their shards.
+async fn apply_changes(
+    session: &mut Session,
+    gathers: &mut [GatherConn],
+    changing: &[StagingTable],
+    staged: &StagedWrite,
+    run: Run<'_>,
+    response: &mut WriteResponse,
+) -> Result<(), ExecError> {
+    if let (Some(update), [staging]) = (&staged.triggered, changing) {
+        return Box::pin(triggered_update::write(
+            session, gathers, staging, update, run, response,
+        ))
+        .await;
+    }
+    for staging in changing {
+        let written = update_delete::write(session, gathers, staging, staged, run).await;
+        // Changes that cannot be rolled back are not retried.
+        let cascaded = written.map_err(|error| {
+            if changing.iter().all(|c| c.target.is_transactional) {
+                error
+            } else {
+                error_mapping::refuse_if_ignored(staged, error)
+            }
+        })?;
+        response.ok.affected_rows = response.ok.affected_rows.saturating_sub(cascaded);
+    }
+    Box::pin(index_entries::apply(
+        session, gathers, changing, staged, run,
+    ))
+    .await
 }
 
 /// Keeps the temporary tables if RETURNING needs their rows, and drops them otherwise.
 async fn finish_returning(
     session: &mut Session,
-    mut gather: GatherConn,
+    mut gathers: Vec<GatherConn>,
     route: &StageRoute,
     changing: &[StagingTable],
     run: Run<'_>,
     mut response: WriteResponse,
 ) -> Result<WriteResponse, ExecError> {
+    let gather = &mut gathers[0];
     let returned = match (&route.staged.effect, changing.first()) {
         (StagedEffect::Added(added), Some(staging)) => returning::request(staging, added, run),
         _ if route.staged.returning => {
             for sql in changing.iter().flat_map(StagingTable::retain_deleted_rows) {
                 gather.conn()?.run(&sql).await?;
             }
-            let same = request::build(session, &mut gather, run).await?;
+            let same = request::build(session, gather, run).await?;
             Some(returning::of_delete(session, same, run, &mut response.ok)?)
         }
         _ => None,
     };
     match returned {
-        Some(request) => response.returning = Some((gather, request)),
-        None => gather.close(&session.worker).await,
+        Some(request) => response.returning = Some((gathers.swap_remove(0), request)),
+        None => release_all(gathers, &session.worker).await,
     }
     Ok(response)
 }
@@ -246,47 +304,64 @@ fn shard_with(table: &Table, any: ShardId) -> ShardId {
 }
 
 /// Adds empty temporary tables to `targets` for the tables that are only written, and prepares them all.
+/// Returns the staging tables of each connection.
 async fn prepare_targets(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     route: &StageRoute,
-    mut targets: Vec<(TableName, StagingDefinition)>,
-) -> Result<Vec<StagingTable>, ExecError> {
+    targets: Vec<(TableName, StagingDefinition)>,
+) -> Result<Vec<Vec<StagingTable>>, ExecError> {
     let staged = &route.staged;
-    run_steps(session, gather.thread(), async |mut sources| {
-        for table in &staged.targets {
-            let name = &table.name;
-            if targets.iter().any(|(n, _)| n == name) {
-                continue;
-            }
-            let shard = shard_with(table, route.gather.gather_shard);
-            let target = create_target(&mut sources, gather, shard, name, staged).await?;
-            targets.push((name.clone(), target));
-        }
+    run_steps(session, threads(gathers), async |mut sources| {
         let mut changing = Vec::new();
-        for (name, target) in targets {
-            let Some(table) = staged.targets.iter().find(|t| t.name == name) else {
-                continue;
+        for table in &staged.targets {
+            let target = match targets.iter().find(|(name, _)| *name == table.name) {
+                Some((_, target)) => target.clone(),
+                None => {
+                    let shard = shard_with(table, route.gather.gather_shard);
+                    create_target(&mut sources, &mut gathers[0], shard, &table.name, staged).await?
+                }
             };
-            let mut staging = StagingTable {
-                table: table.clone(),
-                target,
-                copied: 0,
-            };
-            let changes = staged.effect == StagedEffect::Changed;
-            if changes {
-                update_delete::save_before_images(gather, &staging, &staged.order).await?;
-            }
-            if !changes || staged.upsert.is_some() {
-                let last = gather.conn()?.run(&staging.last_row()).await?;
-                staging.copied = last.number().unwrap_or(0);
-            }
-            changing.push(staging);
+            changing.push(StagingTable::new(table.clone(), target));
         }
-        changing.sort_by_key(|c| staged.targets.iter().position(|t| t.id == c.table.id));
-        Ok(changing)
+        share_tables(gathers).await?;
+        try_join_all(
+            gathers
+                .iter_mut()
+                .map(|gather| record_rows(gather, changing.clone(), staged)),
+        )
+        .await
     })
     .await
+}
+
+/// Records what the staging tables hold before the statement runs.
+async fn record_rows(
+    gather: &mut GatherConn,
+    mut changing: Vec<StagingTable>,
+    staged: &StagedWrite,
+) -> Result<Vec<StagingTable>, ExecError> {
+    let changes = staged.effect == StagedEffect::Changed;
+    for staging in &mut changing {
+        if changes && staging.target.primary.is_empty() {
+            let table = staging.table.name.to_string();
+            return Err(WriteError::StagedWithoutKey { table }.into());
+        }
+        if changes && staged.triggered.is_none() {
+            gather
+                .define(
+                    &staging.before(),
+                    &[],
+                    &staging.definition_of_before(&staged.order),
+                )
+                .await?;
+        }
+        if !changes || staged.upsert.is_some() {
+            let last = gather.conn()?.run(&staging.last_row()).await?;
+            staging.copied = last.number().unwrap_or(0);
+        }
+    }
+    Ok(changing)
 }
 
 /// Runs LOAD DATA LOCAL: relays the client's file to the gather shard.
@@ -322,22 +397,50 @@ async fn load_data(
     }
 }
 
-/// Runs the client's statement on the temporary tables.
+/// Runs the client's statement on the temporary tables of all connections in parallel. The results end with
+/// the first error.
 async fn run_statement(
+    session: &mut Session,
+    gathers: &mut [GatherConn],
+    run: Run<'_>,
+) -> Vec<Result<(OkPacket, Diagnostics), ExecError>> {
+    for gather in gathers.iter_mut() {
+        if let Err(error) = send_statement(session, gather, run).await {
+            return vec![Err(error)];
+        }
+    }
+    let mut results = Vec::new();
+    for gather in gathers {
+        results.push(read_response(session, gather).await);
+        if results.last().is_some_and(Result::is_err) {
+            break;
+        }
+    }
+    results
+}
+
+async fn send_statement(
     session: &mut Session,
     gather: &mut GatherConn,
     run: Run<'_>,
-) -> Result<(OkPacket, Diagnostics), ExecError> {
+) -> Result<(), ExecError> {
     let request = request::build(session, gather, run).await?;
-    let (_, login) = gather.pool_and_login()?;
     let conn = gather.conn_for(&session.client)?;
     if run.plan.flags.last_insert_id {
         conn.plan_last_insert_id(session.client.last.insert_id);
     }
     let queued = session.cancellable(request.queue(conn)).await?;
     queued?.map_err(ExecError::Server)?;
+    Ok(conn.flush().await?)
+}
+
+async fn read_response(
+    session: &Session,
+    gather: &mut GatherConn,
+) -> Result<(OkPacket, Diagnostics), ExecError> {
+    let (_, login) = gather.pool_and_login()?;
+    let conn = gather.conn()?;
     let ending = StatementCanceller::with_client(login, conn.thread_id);
-    conn.flush().await?;
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     let reading = async {
         // RETURNING rows are read again once the shards have applied the change.

@@ -110,6 +110,9 @@ async fn lock_rows(
         let values = Vec::from_iter(cells.iter().map(|cell| cell.map(<[u8]>::to_vec)));
         rows.push(route.read_row(&values).ok_or(INEXACT_VALUE)?);
     }
+    if route.counts_rows() {
+        return Ok(rows);
+    }
     // A join repeats rows, and an outer join returns NULLs for a missing one.
     let mut seen = HashSet::new();
     rows.retain(|row| row.iter().any(Option::is_some) && seen.insert(row.clone()));
@@ -133,9 +136,15 @@ async fn write_rows(
         catalog: run.catalog,
     };
     let mut total = WriteResult::default();
+    // A second statement with LIMIT could find the rows of the first again.
+    let batch_size = if route.counts_rows() {
+        rows.len().max(1)
+    } else {
+        VALUES_MAX
+    };
     // Even without rows, a server must check the privileges, and that the transaction may write.
-    for first in (0..rows.len().max(1)).step_by(VALUES_MAX) {
-        let batch = first..rows.len().min(first + VALUES_MAX);
+    for first in (0..rows.len().max(1)).step_by(batch_size) {
+        let batch = first..rows.len().min(first + batch_size);
         let mut positions = BTreeMap::<ShardId, Vec<usize>>::new();
         let mut located = Vec::new();
         if rows.is_empty() || table.sharding().is_none() {

@@ -15,37 +15,32 @@ use crate::session::branches::Branches;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::ShardId;
 use futures_util::future::join_all;
+use router::Operator;
 use router::bind::broadcast::BroadcastRoute;
+use router::bind::gather::GatherRoute;
 use shard::ShardError;
 use std::cell::RefCell;
+use std::slice;
 
 impl Execute for BroadcastRoute {
     /// Copies the small tables to the shards, and runs the statement there.
     async fn execute(&self, session: &mut Session, run: Run<'_>, tree: Tree<'_>) -> Attempt {
         let mut source =
             GatherConn::open(session, self.gather.gather_shard, run.plan.flags).await?;
-        let gathered = gather::copy_rows(session, &mut source, &self.gather, run).await;
+        let gathered =
+            gather::copy_rows(session, slice::from_mut(&mut source), &self.gather, run).await;
         let bytes = gathered.map_err(|e| NoResult::from(e).unless_too_large())?;
         let mut created = Vec::new();
         let attempt = async {
-            create_tables(session, &source, self, &mut created).await?;
+            create_tables(session, &source, &self.gather, &self.shards, &mut created).await?;
             copy_tables(session, &mut source, self).await?;
-            // The alternatives share the copied tables, which another round of routing would copy again.
-            let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
-            for child in &self.children {
-                let gathered = Some(&mut source);
-                attempt = (tree.run_operator)(session, child, run, Tree { gathered, ..tree }).await;
-                if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
-                    break;
-                }
-            }
-            attempt
+            run_children(session, &self.children, Some(&mut source), run, tree).await
         };
         let attempt = attempt.await;
         if !matches!(attempt, Err(NoResult::Failed(ExecError::Gone))) {
             drop_tables(&mut session.branches, &created).await;
         }
-        session.branches.discard_broadcast();
+        session.branches.discard_intermediate_tables();
         if !matches!(attempt, Err(NoResult::Failed(_))) {
             source.close(&session.worker).await;
         }
@@ -62,23 +57,47 @@ impl Execute for BroadcastRoute {
     }
 }
 
-/// Creates the temporary tables on every shard, and records each in `created`.
-async fn create_tables(
+/// Runs the first of `children` that does not decline. They share the copied tables, which another round of
+/// routing would copy again. `gathered` is another connection that has such tables.
+pub(super) async fn run_children(
+    session: &mut Session,
+    children: &[Operator],
+    mut gathered: Option<&mut GatherConn>,
+    run: Run<'_>,
+    tree: Tree<'_>,
+) -> Attempt {
+    let mut attempt = Err(NoResult::Unsupported("no operator can run on the shards"));
+    for child in children {
+        let gathered = gathered.as_deref_mut();
+        attempt = (tree.run_operator)(session, child, run, Tree { gathered, ..tree }).await;
+        if matches!(attempt, Ok(_) | Err(NoResult::Failed(_))) {
+            break;
+        }
+    }
+    attempt
+}
+
+/// Creates the temporary tables of `source` on the session's connections, and records each in `created`.
+pub(super) async fn create_tables(
     session: &mut Session,
     source: &GatherConn,
-    route: &BroadcastRoute,
+    route: &GatherRoute,
+    shards: &[ShardId],
     created: &mut Vec<(ShardId, String)>,
 ) -> Result<(), NoResult> {
     const REFUSED: NoResult = NoResult::Declined("a shard does not allow temporary tables");
     Sources::new(&session.worker, &session.client, &mut session.branches)
-        .acquire(&route.shards)
+        .acquire(shards)
         .await?;
-    for &shard in &route.shards {
-        session.branches.held(shard)?.pins.broadcast = true;
+    for &shard in shards {
+        session.branches.held(shard)?.pins.intermediate_tables = true;
     }
     let worker = &session.worker;
     let created = &RefCell::new(created);
-    let pinned = session.branches.iter_mut().filter(|b| b.pins.broadcast);
+    let pinned = session
+        .branches
+        .iter_mut()
+        .filter(|b| b.pins.intermediate_tables);
     let creating = pinned.map(|branch| async move {
         let shard = branch.shard;
         let conn = branch.conn()?;
@@ -87,7 +106,7 @@ async fn create_tables(
             .map_err(|_| REFUSED)?;
         // A prepared statement would keep reading the real tables.
         conn.forget_prepared();
-        for table in &route.gather.tables {
+        for table in &route.tables {
             let (create, _) = source.shadow_of(&table.table.name).ok_or(REFUSED)?;
             let name = table.table.name.quoted();
             match conn.create_gather_table(&name, &create).await {
@@ -130,8 +149,8 @@ async fn copy_tables(
 }
 
 /// Drops the temporary tables. A connection on which that fails keeps its pin, and must be closed.
-async fn drop_tables(branches: &mut Branches, created: &[(ShardId, String)]) {
-    let pinned = branches.iter_mut().filter(|b| b.pins.broadcast);
+pub(super) async fn drop_tables(branches: &mut Branches, created: &[(ShardId, String)]) {
+    let pinned = branches.iter_mut().filter(|b| b.pins.intermediate_tables);
     let dropping = pinned.map(|branch| async move {
         let own = created.iter().filter(|(shard, _)| *shard == branch.shard);
         let names = Vec::from_iter(own.map(|(_, name)| name.clone()));
@@ -140,7 +159,7 @@ async fn drop_tables(branches: &mut Branches, created: &[(ShardId, String)]) {
         };
         // Statements prepared on the temporary tables are invalid on the real tables.
         conn.forget_prepared();
-        branch.pins.broadcast = conn.drop_temporary_tables(&names).await.is_err();
+        branch.pins.intermediate_tables = conn.drop_temporary_tables(&names).await.is_err();
     });
     join_all(dropping).await;
 }

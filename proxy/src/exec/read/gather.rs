@@ -14,6 +14,7 @@ pub(crate) mod final_query;
 mod key_order;
 mod limit_join;
 mod limit_locking;
+mod partitioner;
 pub(crate) mod pass;
 mod pinned_connection;
 pub(crate) mod probe;
@@ -41,6 +42,7 @@ use crate::session::multi_step::Steps;
 use crate::session::{ExecError, Session};
 use errors::SessionError;
 use router::bind::gather::GatherRoute;
+use std::slice;
 use std::time::Duration;
 
 /// Savepoint around a locking read inside a client's open transaction.
@@ -53,14 +55,7 @@ impl Execute for GatherRoute {
             return Ok(Box::pin(pinned_connection::with_named_locks(session, self, run)).await?);
         }
         let mut gather = GatherConn::open(session, self.gather_shard, run.plan.flags).await?;
-        let mut work =
-            async |session: &mut Session| copy_rows(session, &mut gather, self, run).await;
-        let bytes = if run.plan.flags.locking || self.locks_rows() {
-            // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
-            Box::pin(run_atomically(session, SAVEPOINT, work)).await?
-        } else {
-            work(session).await?
-        };
+        let bytes = copy_rows_with_locks(session, slice::from_mut(&mut gather), self, run).await?;
         let mut outcome = run_statement(session, &mut gather, run).await?;
         outcome.bytes = bytes;
         outcome.shards = self.shards();
@@ -73,16 +68,32 @@ impl Execute for GatherRoute {
     }
 }
 
+/// Like [`copy_rows`], for a query that may lock its rows.
+pub(super) async fn copy_rows_with_locks(
+    session: &mut Session,
+    gathers: &mut [GatherConn],
+    route: &GatherRoute,
+    run: Run<'_>,
+) -> Result<usize, ExecError> {
+    let mut work = async |session: &mut Session| copy_rows(session, gathers, route, run).await;
+    if run.plan.flags.locking || route.locks_rows() {
+        // Locks need a transaction, and a deadlock on one shard rolls it back on all shards.
+        Box::pin(run_atomically(session, SAVEPOINT, work)).await
+    } else {
+        work(session).await
+    }
+}
+
 /// Loads the temporary tables and returns the number of bytes copied.
 pub(super) async fn copy_rows(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     route: &GatherRoute,
     run: Run<'_>,
 ) -> Result<usize, ExecError> {
     let limit = session.client.settings.time_limit();
     let steps = session.client.statement.steps.clone();
-    let copying = row_copy::copy(session, gather, route, None, run);
+    let copying = row_copy::copy(session, gathers, route, None, run);
     Ok(with_time_limit(limit, &steps, copying).await?.bytes)
 }
 

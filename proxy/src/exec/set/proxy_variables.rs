@@ -73,8 +73,8 @@ pub(super) fn run(
         }
         PLAN if is_default => session.client.plan_mode = PlanMode::default(),
         PLAN => {
-            let mode =
-                PlanMode::named(&value).ok_or_else(|| invalid("auto, gather or broadcast"))?;
+            let mode = PlanMode::named(&value)
+                .ok_or_else(|| invalid("auto, gather, broadcast or repartition"))?;
             session.client.plan_mode = mode;
         }
         ONLINE_DDL => {

@@ -18,6 +18,7 @@ use peers::call::TableBits;
 use shard::TransactionEnd;
 use smallvec::SmallVec;
 use stats::activity::SessionWait;
+use txn::orphans::CommitSize;
 
 /// Rolls back a distributed transaction that has a branch on a removed shard. Recovery no longer queries that
 /// shard, so it cannot decide for the others.
@@ -129,7 +130,15 @@ async fn commit_and_end(session: &mut Session) -> Result<(), ExecError> {
         is_compensating && branches.len() > 1 || branches.iter().any(Branch::can_prepare);
     let done = match gid.filter(|_| has_participants && !has_only_readers) {
         Some(gid) => {
-            let _own = session.worker.shared.recovery.local.begin(gid);
+            let is_large = branches
+                .iter_mut()
+                .any(|branch| branch.conn().is_ok_and(|conn| conn.has_large_transaction()));
+            let size = if is_large {
+                CommitSize::Large
+            } else {
+                CommitSize::Small
+            };
+            let _own = session.worker.shared.recovery.local.begin(gid, size);
             Box::pin(two_phase::run(session, gid, &mut branches)).await
         }
         None => one_phase::run(session, &mut branches).await.map(|()| true),

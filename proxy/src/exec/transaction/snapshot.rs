@@ -155,7 +155,7 @@ impl StatementSnapshot {
 }
 
 /// Continues the client's transaction, unless the error tells the client that it was rolled back.
-async fn resume_after_error(branches: &mut Branches, error: &ExecError) {
+pub(crate) async fn resume_after_error(branches: &mut Branches, error: &ExecError) {
     branches.resume().await;
     let code = match error {
         ExecError::Server(err) => err.code,
@@ -251,6 +251,7 @@ fn hidden_transaction(client: &ClientState, query: &QueryPlan, operator: &Operat
     // The statement that remains after its subqueries may be a broadcast join too.
     let may_broadcast = match operator {
         Operator::Broadcast(_) => true,
+        Operator::Repartition(route) => route.is_in_place,
         Operator::Subqueries(_) => {
             query.tables.len() > 1 && client.statement.replica_demand.is_none()
         }

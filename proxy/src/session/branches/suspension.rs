@@ -8,6 +8,7 @@ impl Branches {
     pub(crate) fn suspend(&mut self) {
         let mut suspended = Box::<Self>::default();
         self.swap_transaction(&mut suspended);
+        suspended.suspended = self.suspended.take();
         self.suspended = Some(suspended);
     }
 
@@ -18,6 +19,16 @@ impl Branches {
         }
         if let Some(mut suspended) = self.suspended.take() {
             self.swap_transaction(&mut suspended);
+            self.suspended = suspended.suspended.take();
+        }
+    }
+
+    /// Continues the client's own transaction after a statement that may have been cancelled midway.
+    pub(crate) async fn resume_all(&mut self) {
+        self.discard_intermediate_tables();
+        while self.suspended.is_some() {
+            self.resume().await;
+            self.discard_intermediate_tables();
         }
     }
 

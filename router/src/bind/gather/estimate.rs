@@ -91,7 +91,29 @@ pub(crate) enum Conditions {
     Correlated,
 }
 
+/// The rows that a condition is assumed to leave, if lookups would then make a gather cheap.
+const FEW_ROWS: u64 = 100;
+
 impl GatherRoute {
+    /// The rows that the gather copies even if its conditions turn out to be selective.
+    pub fn fewest_rows(&self, estimates: &[RowEstimate], keys_max: u64) -> u64 {
+        let has_lookups =
+            self.leading.is_some() || self.reads().any(|read| !read.fetch.links.is_empty());
+        let optimistic = |estimate: &RowEstimate| {
+            let is_guess =
+                has_lookups && (estimate.rows < estimate.total || self.leading.is_some());
+            let rows = if is_guess {
+                estimate.rows.min(FEW_ROWS)
+            } else {
+                estimate.rows
+            };
+            RowEstimate { rows, ..*estimate }
+        };
+        let estimates = Vec::from_iter(estimates.iter().map(optimistic));
+        let rows = self.copied_rows(&estimates, keys_max, Conditions::Independent, |_| true);
+        rows.into_iter().fold(0, u64::saturating_add)
+    }
+
     /// The rows copied for each table if only those in `is_copied` are gathered. As in the fetch schedule,
     /// the smallest table is read first, and up to `keys_max` of its values reduce the tables joined to it.
     pub(crate) fn copied_rows(

@@ -4,6 +4,7 @@ use super::fetch::TableFetch;
 use super::{GatherRoute, GatherTableRoute};
 use crate::bind::explain::Explanation;
 use crate::bind::node::{Child, Node, Properties, Steps};
+use crate::plan::select::repartition::RowDistribution;
 use crate::plan::select::strategy::Strategy;
 
 impl Node for GatherRoute {
@@ -19,7 +20,12 @@ impl Node for GatherRoute {
     }
 
     fn describe(&self, out: &mut Explanation<'_>) {
-        out.put("gather shard", out.names(&[self.gather_shard]));
+        let item = if self.partitioning.is_some() {
+            "shards"
+        } else {
+            "gather shard"
+        };
+        out.put(item, out.names(&self.destinations()));
         let plan = out.query.and_then(|f| f.cross_shard.as_ref());
         if let Some(Ok(gather)) = plan.map(|plan| &plan.gather) {
             out.put("reason", gather.why.as_str());
@@ -55,6 +61,16 @@ impl Node for FetchNode<'_> {
             out.put(
                 "fetch",
                 format!("{} from {from}: {what}", copied.table.name),
+            );
+        }
+        if let Some(partitioning) = route
+            .partitioning
+            .as_ref()
+            .filter(|_| !copied.fetches.is_empty())
+        {
+            out.put(
+                "distribution",
+                distribution_text(partitioning.of(&copied.table.name)),
             );
         }
         if !copied.also_locked_on.is_empty() && !copied.fetches.is_empty() {
@@ -94,4 +110,19 @@ fn fetched(route: &GatherRoute, copied: &GatherTableRoute, fetch: &TableFetch) -
         }
     }
     what
+}
+
+fn distribution_text(distribution: &RowDistribution) -> String {
+    match distribution {
+        RowDistribution::Local => "each row stays on its shard".to_string(),
+        RowDistribution::Replicated => "all rows to every shard".to_string(),
+        RowDistribution::Moved(sharding) => {
+            let columns = Vec::from_iter(sharding.key.iter().map(|column| &*column.name));
+            format!(
+                "by {} of {}",
+                sharding.group.kind().name(),
+                columns.join(", ")
+            )
+        }
+    }
 }

@@ -188,7 +188,10 @@ impl<'r> TableRead<'r> {
     }
 
     pub(super) fn select_list(&self, columns: &str, order: &[usize], index: &str) -> Vec<u8> {
-        let name = self.copied.table.name.quoted();
+        let mut name = self.copied.table.name.quoted();
+        if let Some(partitions) = &self.copied.table.partitions {
+            name = format!("{name} {partitions}");
+        }
         let table = self.expansion.as_ref().unwrap_or(&name);
         let mut out = format!("SELECT {columns}").into_bytes();
         if let Some(relevance) = &self.copied.relevance {

@@ -47,11 +47,7 @@ pub fn check_alter(
                 None => continue,
             },
             AlterAction::RuleComment if is_sharded => DdlError::RuleComment { table: name() },
-            AlterAction::ExchangePartition(other)
-                if other.is_none() || !matches!(table.placement, Placement::Single(_)) =>
-            {
-                DdlError::ExchangePartition { table: name() }
-            }
+            AlterAction::ExchangePartition(None) => DdlError::ExchangePartition { table: name() },
             AlterAction::RenameTo(_) if actions.len() > 1 => DdlError::RenameWithChanges,
             _ => continue,
         };

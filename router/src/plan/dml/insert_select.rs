@@ -19,6 +19,8 @@ pub struct InsertInput {
     pub(crate) order: String,
     /// The target columns, in the order of the query's values.
     pub(crate) columns: Vec<Column>,
+    /// The query needs no temporary tables. If it does, it is an input only when it is too large for a gather.
+    pub(crate) streams: bool,
 }
 
 impl Planner<'_> {
@@ -71,10 +73,11 @@ impl Planner<'_> {
         let streams = plan
             .cross_shard
             .is_none_or(|plan| plan.read.merge.is_some());
-        streams.then_some(InsertInput {
+        Some(InsertInput {
             query,
             order,
             columns,
+            streams,
         })
     }
 

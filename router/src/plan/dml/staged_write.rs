@@ -6,9 +6,12 @@ mod assigned_id;
 mod delete_returning;
 mod foreign_key_actions;
 mod key_tracking;
+mod partitioned;
 mod reference_search;
 mod row_statement;
+mod self_update;
 mod staging_table;
+mod triggered_update;
 mod triggers;
 mod upsert;
 
@@ -18,7 +21,10 @@ pub use delete_returning::without_condition;
 pub use key_tracking::{KeyTracking, TrackedChange};
 pub(in crate::plan) use reference_search::searched_write_refusal;
 pub use row_statement::RowStatement;
+pub use self_update::SelfUpdate;
 pub use staging_table::{ROW_COLUMN, StagingDefinition, StagingTable};
+pub(super) use triggered_update::changes_implicitly;
+pub use triggered_update::{MATCHED_COLUMN, TriggeredUpdate};
 pub(crate) use triggers::is_trigger_refusal;
 pub use upsert::Upsert;
 
@@ -65,6 +71,10 @@ pub struct StagedWrite {
     pub order: ChangeOrder,
     /// Set for an INSERT that updates existing rows as well as adding new ones.
     pub upsert: Option<Upsert>,
+    /// Set for an UPDATE whose table has triggers.
+    pub triggered: Option<TriggeredUpdate>,
+    /// Set for an UPDATE that changes its table through two references, on MySQL.
+    pub self_update: Option<SelfUpdate>,
 }
 
 /// How a staged write changes the rows of a target.
@@ -85,6 +95,8 @@ pub struct Added {
     pub on_duplicate: Option<TokenRange>,
     /// References to the SELECT's columns in that clause, each with its replacement for the shards.
     pub of_query: Vec<(TokenRange, String)>,
+    /// One of these references, whose replacement is exact only if its values are stored without a warning.
+    pub converted_column: Option<String>,
     /// The tokens from RETURNING to the end; never set together with IGNORE or `on_duplicate`.
     pub returning: Option<TokenRange>,
     /// The number of parameters before these clauses.
@@ -100,6 +112,20 @@ pub struct Added {
 }
 
 impl StagedWrite {
+    /// A write without any of the optional parts.
+    fn plain(targets: Vec<Arc<Table>>, effect: StagedEffect) -> Self {
+        Self {
+            targets,
+            effect,
+            returning: false,
+            ignores: false,
+            order: ChangeOrder::default(),
+            upsert: None,
+            triggered: None,
+            self_update: None,
+        }
+    }
+
     /// True if the write may change `table`.
     pub fn changes(&self, table: &TableName) -> bool {
         self.targets.iter().any(|t| t.name == *table)
@@ -211,6 +237,13 @@ impl Planner<'_> {
         analysis: Option<&Analysis<'_>>,
         why: &str,
     ) -> Result<CrossShardPlan, Refusal> {
+        if let Some(by_key) = analysis.and_then(|a| self.write_by_count(a)) {
+            let table = by_key.target.keys.table.name.to_string();
+            return Ok(CrossShardPlan {
+                by_key: Some(by_key),
+                ..CrossShardPlan::refused(WriteError::StagedWithoutKey { table }.into())
+            });
+        }
         let staged = self.check_change(analysis, why)?;
         let plan = self.staged(self, keyed, analysis, why.into(), staged.clone());
         // A staged UPDATE fails when it has to move a row of a table with triggers.
@@ -235,11 +268,9 @@ impl Planner<'_> {
         why: &str,
     ) -> Result<StagedWrite, Refusal> {
         let mut targets = self.targets(analysis);
-        let staged = StagedWrite {
+        let mut staged = StagedWrite {
             order: self.change_order(analysis, &mut targets),
-            targets,
-            upsert: None,
-            effect: StagedEffect::Changed,
+            self_update: analysis.and_then(|a| self.self_update(a)),
             returning: self.has_word(b"RETURNING"),
             ignores: self
                 .tokens
@@ -247,7 +278,9 @@ impl Planner<'_> {
                 .skip(sql::parse::verb_at(self.text, self.tokens))
                 .take(4)
                 .any(|t| is_word(self.text, *t, b"IGNORE")),
+            ..StagedWrite::plain(targets, StagedEffect::Changed)
         };
+        staged.triggered = analysis.and_then(|a| self.triggered_update(a, &staged));
         let assignments = analysis.and_then(|a| a.blocks.first());
         let assignments = assignments.map_or(&[][..], |b| &b.assignments);
         for table in &staged.targets {
@@ -288,6 +321,11 @@ impl Planner<'_> {
             let block = "a subquery reads the target table, which MySQL rejects with error 1093";
             let why = why.to_string();
             let block = block.to_string();
+            return Err(ReadError::CannotGather { why, block }.into());
+        }
+        if staged.self_update.is_none() && analysis.is_some_and(changes_table_twice) {
+            let why = why.to_string();
+            let block = "it may modify one table through several references".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
         self.check_reopen(None, why)?;
@@ -353,27 +391,22 @@ impl Planner<'_> {
         let input = analysis
             .filter(|_| seq_shard.is_none())
             .and_then(|a| self.insert_input(insert, table, a));
-        let of_query = source_column_rewrites(self, insert, table, &names, analysis)?;
+        let rewrites = source_column_rewrites(self, insert, table, &names, analysis)?;
         let tail = TokenRange::new(insert.tail, self.tokens.len() as u32);
         let keys = GlobalKeys::of(self.ctx.catalog, table)?;
-        let staged = StagedWrite {
-            targets: vec![table.clone()],
-            effect: StagedEffect::Added(Added {
-                verb: insert.verb(),
-                on_duplicate: insert.on_duplicate.as_ref().map(|_| tail),
-                of_query,
-                returning: insert.returning.then_some(tail),
-                params_before: insert.params_in_rows,
-                handling: DuplicateHandling::of(self, keys.as_deref(), insert)?,
-                has_default_id: super::insert::has_default_id(insert, table),
-                reads_unlocked: has_query && is_temporary(table),
-                input: input.map(Arc::new),
-            }),
-            returning: false,
-            ignores: false,
-            order: ChangeOrder::default(),
-            upsert: None,
+        let added = Added {
+            verb: insert.verb(),
+            on_duplicate: insert.on_duplicate.as_ref().map(|_| tail),
+            of_query: rewrites.replacements,
+            converted_column: rewrites.converted,
+            returning: insert.returning.then_some(tail),
+            params_before: insert.params_in_rows,
+            handling: DuplicateHandling::of(self, keys.as_deref(), insert)?,
+            has_default_id: super::insert::has_default_id(insert, table),
+            reads_unlocked: has_query && is_temporary(table),
+            input: input.map(Arc::new),
         };
+        let staged = StagedWrite::plain(vec![table.clone()], StagedEffect::Added(added));
         let keyed = analysis.map_or_else(Vec::new, crate::plan::routing::query_planner::keyed);
         let why = staging_reason(insert);
         self.check_reopen(Some(&table.name), why)?;
@@ -424,24 +457,19 @@ impl Planner<'_> {
         } else {
             InsertVerb::Ignore
         };
-        let staged = StagedWrite {
-            targets: vec![table.clone()],
-            effect: StagedEffect::Added(Added {
-                verb,
-                on_duplicate: None,
-                of_query: Vec::new(),
-                returning: None,
-                params_before: 0,
-                handling: DuplicateHandling::of_verb(verb),
-                has_default_id: false,
-                reads_unlocked: false,
-                input: None,
-            }),
-            returning: false,
-            ignores: false,
-            order: ChangeOrder::default(),
-            upsert: None,
+        let added = Added {
+            verb,
+            converted_column: None,
+            on_duplicate: None,
+            of_query: Vec::new(),
+            returning: None,
+            params_before: 0,
+            handling: DuplicateHandling::of_verb(verb),
+            has_default_id: false,
+            reads_unlocked: false,
+            input: None,
         };
+        let staged = StagedWrite::plain(vec![table.clone()], StagedEffect::Added(added));
         let why = "its rows go to multiple shards".to_string();
         let cross_shard = self.staged(computed, Vec::new(), None, why, staged)?;
         Ok(self.only_staged(cross_shard))
@@ -482,9 +510,7 @@ impl Planner<'_> {
             let block = "staged writes require MySQL 8.0.23 or later".to_string();
             return Err(ReadError::CannotGather { why, block }.into());
         }
-        if self.has_call(b"PARTITION") {
-            return Err(partition_refusal(why));
-        }
+
         self.check_triggers(source, &staged)?;
         self.flags.locks_sources = true;
         source.flags.locks_sources = true;
@@ -492,6 +518,16 @@ impl Planner<'_> {
         let names = source.names;
         Planner { names, ..self }.check_view_values(analysis, ResultUse::Stored, &why)?;
         let mut gather = source.plan_gather(keyed, analysis, why)?;
+        if self.has_call(b"PARTITION") {
+            // A staging table could not tell when an UPDATE moves a row out of the partitions.
+            let may_select = |table: &TableName| self.deletes() || !staged.changes_rows_of(table);
+            if analysis
+                .and_then(|a| gather.select_partitions(a, self.text, may_select))
+                .is_none()
+            {
+                return Err(partition_refusal(gather.why));
+            }
+        }
         let changed = gather.tables.iter_mut();
         changed
             .filter(|t| staged.changes(&t.name))
@@ -590,6 +626,19 @@ pub(crate) fn writes_reference(analysis: &Analysis<'_>) -> bool {
     }
     let own = block.instances.iter().map(|i| &analysis.instances[*i]);
     own.filter(is_reference).any(|i| may_change(block, i))
+}
+
+/// True if a write may change one table through several references to it.
+fn changes_table_twice(analysis: &Analysis<'_>) -> bool {
+    let Some(block) = analysis.blocks.first() else {
+        return false;
+    };
+    let own = block.instances.iter().map(|i| &analysis.instances[*i]);
+    let changed = Vec::from_iter(
+        own.filter(|i| may_change(block, i))
+            .filter_map(|i| Some(i.table()?.id)),
+    );
+    (1..changed.len()).any(|at| changed[..at].contains(&changed[at]))
 }
 
 /// True if a write changes a reference table, whose rows are on all shards, and also uses other tables.

@@ -10,16 +10,16 @@ use crate::analyze::instance::{Relation, TableInstance, TableInstanceId};
 use crate::analyze::semi_join::JoinKeyType;
 use crate::parse::statement_flags::StatementFlags;
 use crate::parse::value_source::ValueSource;
-use crate::plan::dml::staged_write::{CascadeHandling, StagedWrite};
+use crate::plan::dml::staged_write::{CascadeHandling, StagedWrite, changes_implicitly};
 use crate::plan::global_keys::GlobalKeys;
 use crate::plan::routing::query_planner::keyed;
 use crate::plan::select::lookup_join::LookupJoin;
 use crate::plan::select::sql_template::SqlTemplate;
 use crate::plan::{KeyedTable, Planner};
-use catalog::definition::Column;
+
 use catalog::{Capability, Placement, SameName, ShardId, Table};
 use sql::ident::quote_name;
-use sql::{Flavor, TokenKind};
+use sql::{Flavor, TokenKind, TokenRange};
 use sqlparser::ast::Expr;
 use std::sync::Arc;
 
@@ -42,6 +42,8 @@ pub(crate) struct WriteByKey {
     pub order: SqlTemplate,
     /// The assignments that must turn out to change nothing.
     pub restated: Vec<RestatedKey>,
+    /// For a table without a primary key: the WHERE clause that each shard repeats, with its share of LIMIT.
+    pub condition: Option<SqlTemplate>,
 }
 
 /// A constant for the sharding key or the id. An ORM's save assigns them the values that they already have.
@@ -148,6 +150,66 @@ impl Planner<'_> {
             head: write_head(block, instance)?,
             order: order_clause(&block.order_by)?,
             restated,
+            condition: None,
+        })
+    }
+
+    /// Plans a statement with LIMIT on one table without a primary key. The input only shows how many of the
+    /// rows each shard has.
+    pub(super) fn write_by_count(self, analysis: &Analysis<'_>) -> Option<WriteByKey> {
+        let ([block], [instance]) = (&analysis.blocks[..], &analysis.instances[..]) else {
+            return None;
+        };
+        let table = instance
+            .table()
+            .filter(|table| table.definition.lacks_primary_key() && table.sharding().is_some())?;
+        let changed = match block.kind {
+            BlockKind::Update(update) => changed_columns(update),
+            _ => Vec::new(),
+        };
+        let is_fixed =
+            |name: &String| is_key_or_id(table, name) || table.is_globally_unique_column(name);
+        let mut implicit = table
+            .definition
+            .columns
+            .iter()
+            .filter(|column| !changed.is_empty() && changes_implicitly(table, column));
+        if changed.iter().any(is_fixed)
+            || implicit.any(|column| is_fixed(&column.name))
+            || self.has_word(b"IGNORE")
+            || self.has_word(b"RETURNING")
+            || !self.can_split_write(analysis, block)
+            || !block.order_by.iter().all(sorts_by_own_row)
+            || !self.triggers_allow_write_by_key(table)
+        {
+            return None;
+        }
+        let keys = Arc::new(GlobalKeys::without_keys(table)?);
+        let items = keys.select_list(&(quote_name(&instance.label) + "."));
+        let clauses = block.clauses?;
+        let order = order_clause(&block.order_by)?;
+        let head_end = clauses.set.or(clauses.from)?.whole.end;
+        let condition = clauses
+            .conditions
+            .map(|conditions| SqlTemplate::default().text(" ").excerpt(conditions.whole));
+        items.is_ascii().then_some(WriteByKey {
+            target: WriteTarget {
+                keys,
+                deletes: self.deletes(),
+                cascaded: self
+                    .change_order(Some(analysis), &mut [table.clone()])
+                    .cascaded,
+            },
+            keyed: keyed(analysis),
+            unsharded_on: None,
+            flavor: self.ctx.flavor,
+            join: None,
+            query: Some(input_query(block, &items)?.then(order.clone())),
+            limit: Some(source(analysis.tokens, block.limit.as_ref()?.expr)?),
+            head: SqlTemplate::default().excerpt(TokenRange::new(0, head_end)),
+            order,
+            restated: Vec::new(),
+            condition: Some(condition.unwrap_or_default()),
         })
     }
 
@@ -272,16 +334,6 @@ fn restated_keys(
         }
     }
     Some(restated)
-}
-
-/// True if an UPDATE may change a column without assigning it.
-fn changes_implicitly(table: &Table, column: &Column) -> bool {
-    let triggers = table.definition.triggers.iter();
-    let on_update = triggers.filter(|t| t.event.ends_with("UPDATE"));
-    let mut set = on_update.flat_map(|t| &t.analysis).flat_map(|a| &a.sets);
-    column.on_update.is_some()
-        || column.generated.is_some()
-        || set.any(|name| name.is_name(&column.name))
 }
 
 /// False for a subquery, and for a constant, which the input could take for a position in its select list.

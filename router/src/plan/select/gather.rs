@@ -6,6 +6,7 @@ pub mod fetch;
 pub mod full_text;
 pub mod leading_table;
 pub(crate) mod locking;
+pub mod partition_selection;
 pub mod reopen;
 pub mod tie_breakers;
 pub mod transfer_encoding;
@@ -97,6 +98,8 @@ pub struct GatherTable {
     pub has_computed_columns: bool,
     /// The temporary table needs no indexes: the statement scans it once and exposes no key metadata.
     pub needs_no_index: bool,
+    /// The PARTITION clause that selects the rows.
+    pub partitions: Option<String>,
 }
 
 /// The location of a table's rows.
@@ -228,6 +231,7 @@ pub fn gather_for_new_table(
     };
     let why = "its result is stored in a new table".to_string();
     planner.check_view_values(None, ResultUse::Shown, &why)?;
+    planner.check_no_partitions(&why)?;
     let mut gather = planner.plan_gather(Vec::new(), None, why)?;
     // A new table inherits no defaults through a view that the server merges into the query.
     for view in names
@@ -252,6 +256,7 @@ impl Planner<'_> {
     ) -> Result<Gather, Refusal> {
         self.check_view_values(analysis, ResultUse::Shown, &why)?;
         self.check_reopen(None, &why)?;
+        self.check_no_partitions(&why)?;
         // Assigned user variables are read back from the connection that runs the statement.
         let flags = StatementFlags {
             writes_user_variables: false,
@@ -281,6 +286,13 @@ impl Planner<'_> {
             table.needs_no_index = self.is_window_over_one_table(a);
         }
         Ok(gather)
+    }
+
+    fn check_no_partitions(self, why: &str) -> Result<(), Refusal> {
+        if self.has_call(b"PARTITION") {
+            return Err(partition_refusal(why.to_string()));
+        }
+        Ok(())
     }
 
     /// A server buffers the rows of a window in an internal table, whose columns have no key flags.
@@ -352,7 +364,7 @@ impl Planner<'_> {
         }
         // Match the format in which servers store view definitions.
         let mut views = tables.iter().filter_map(|t| t.computed());
-        if self.has_call(b"PARTITION") || views.any(|query| query.contains("` PARTITION (")) {
+        if views.any(|query| query.contains("` PARTITION (")) {
             return Err(partition_refusal(why));
         }
         let mut gather = Gather {
@@ -433,6 +445,7 @@ impl Planner<'_> {
             view_locking: self.view_locking(table),
             shows_defaults: self.has_call(b"DEFAULT"),
             needs_no_index: false,
+            partitions: None,
             encoding: TransferEncoding::in_session_zone(table),
             uses,
             lock: None,

@@ -22,6 +22,8 @@ pub enum Strategy {
     WriteByKey,
     /// The result of a query fills the staging table of an INSERT.
     InsertSelect,
+    /// Rows are redistributed over the shards by the key that combines them.
+    Repartition,
     /// Rows are copied to one shard.
     Gather,
     /// The shard of the rows is found by a unique key.
@@ -37,6 +39,9 @@ pub struct Strategies(u16);
 impl Strategies {
     /// Every strategy that precedes the gather.
     pub const ALL_BUT_GATHER: Self = Self((1 << Strategy::Gather as u8) - 1);
+
+    /// Every strategy that precedes the repartition.
+    pub const BEFORE_REPARTITION: Self = Self((1 << Strategy::Repartition as u8) - 1);
 
     /// This set without `strategy`.
     pub fn without(self, strategy: Strategy) -> Self {

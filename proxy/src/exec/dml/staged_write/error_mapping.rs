@@ -4,6 +4,7 @@
 use crate::session::ExecError;
 use crate::session::diagnostics::Diagnostics;
 use catalog::Table;
+use errors::InsertError;
 use errors::WriteError;
 use errors::number::{
     ER_BAD_NULL_ERROR, ER_CHECK_CONSTRAINT_VIOLATED, ER_CONSTRAINT_FAILED, ER_DUP_ENTRY,
@@ -56,7 +57,11 @@ pub(super) fn refuse_if_trigger(
     result: Result<(OkPacket, Diagnostics), ExecError>,
 ) -> Result<(OkPacket, Diagnostics), ExecError> {
     let adds = matches!(staged.effect, StagedEffect::Added(_));
-    let sees_first = |t: &&Arc<Table>| adds && t.definition.has_before_insert_trigger();
+    let sees_first = |t: &&Arc<Table>| {
+        let mut triggers = t.definition.triggers.iter();
+        adds && t.definition.has_before_insert_trigger()
+            || staged.triggered.is_some() && triggers.any(|t| t.event == "BEFORE UPDATE")
+    };
     let Some(table) = staged.targets.iter().find(sees_first) else {
         return result;
     };
@@ -80,4 +85,17 @@ pub(super) fn refuse_if_trigger(
     } else {
         result
     }
+}
+
+/// Refuses an upsert that reads a column of its query from the new row, if a warning may mean that the row
+/// has another value.
+pub(super) fn refuse_if_converted(staged: &StagedWrite, ok: &OkPacket) -> Result<(), ExecError> {
+    if let (StagedEffect::Added(added), [table]) = (&staged.effect, &staged.targets[..])
+        && let Some(column) = added.converted_column.clone()
+        && ok.warnings > 0
+    {
+        let table = table.name.to_string();
+        return Err(InsertError::DuplicateFromSource { column, table }.into());
+    }
+    Ok(())
 }

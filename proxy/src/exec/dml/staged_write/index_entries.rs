@@ -12,28 +12,58 @@ use shard::conn::TextRow;
 /// Updates the entries for an UPDATE or DELETE whose rows have been written.
 pub(super) async fn apply(
     session: &mut Session,
-    gather: &mut GatherConn,
-    staging: &StagingTable,
+    gathers: &mut [GatherConn],
+    changing: &[StagingTable],
     staged: &StagedWrite,
     run: Run<'_>,
 ) -> Result<(), ExecError> {
-    let Some(keys) = GlobalKeys::of(run.catalog, &staging.table)? else {
-        return Ok(());
-    };
-    let cx = KeyContext {
-        keys: &keys,
-        catalog: run.catalog,
-    };
-    let mut after = 0;
-    let mut has_new_values = false;
-    while let Some((old, new)) = next_changes(session, gather, staging, cx, &mut after).await? {
-        release(session, cx, &old, &new).await?;
-        has_new_values |= !new.is_empty();
+    let catalog = run.catalog;
+    let mut with_new_values = Vec::new();
+    // All old values go first, because another staging table may have a row that takes one.
+    for staging in changing {
+        let Some(keys) = GlobalKeys::of(catalog, &staging.table)? else {
+            continue;
+        };
+        let cx = KeyContext {
+            keys: &keys,
+            catalog,
+        };
+        let mut has_new_values = staged.upsert.is_some();
+        for gather in gathers.iter_mut() {
+            let mut after = 0;
+            while let Some((old, new)) =
+                next_changes(session, gather, staging, cx, &mut after).await?
+            {
+                release(session, cx, &old, &new).await?;
+                has_new_values |= !new.is_empty();
+            }
+        }
+        with_new_values.extend(has_new_values.then_some((staging, keys)));
     }
-    after = 0;
-    while has_new_values
-        && let Some((old, new)) = next_changes(session, gather, staging, cx, &mut after).await?
-    {
+    for (staging, keys) in &with_new_values {
+        for gather in gathers.iter_mut() {
+            claim_new_values(
+                session,
+                gather,
+                staging,
+                staged,
+                KeyContext { keys, catalog },
+            )
+            .await?;
+        }
+    }
+    Ok(())
+}
+
+async fn claim_new_values(
+    session: &mut Session,
+    gather: &mut GatherConn,
+    staging: &StagingTable,
+    staged: &StagedWrite,
+    cx: KeyContext<'_>,
+) -> Result<(), ExecError> {
+    let mut after = 0;
+    while let Some((old, new)) = next_changes(session, gather, staging, cx, &mut after).await? {
         claim(session, cx, &old, &new).await?;
     }
     let mut added = NewRows {

@@ -351,7 +351,7 @@ async fn report_id(
 }
 
 /// Refuses rows whose TIMESTAMP values are ambiguous when written in the session's time zone.
-async fn check_timestamps(
+pub(super) async fn check_timestamps(
     gather: &mut GatherConn,
     staging: &StagingTable,
 ) -> Result<(), ExecError> {

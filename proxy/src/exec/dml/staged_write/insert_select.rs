@@ -1,6 +1,7 @@
 //! INSERT ... SELECT with an input: a read operator streams the query's rows into the staging table, where a
 //! server converts them and adds defaults. If the query reads one shard that is not written, each batch is
-//! written as it arrives. Otherwise writing begins after the last row.
+//! written as it arrives. Otherwise writing begins after the last row, so that the statement never reads its
+//! own output; a large result waits in staging tables on all shards, which take turns to get a block of rows.
 //!
 //! Errors and warnings name rows and depend on the statement, so the operator declines on any of them, after
 //! rolling back the batches that it has written.
@@ -12,7 +13,7 @@ use super::{
 };
 use crate::exec::Run;
 use crate::exec::operator::{Attempt, Execute, NoResult, Tree};
-use crate::exec::read::gather::connection::{GatherConn, copy_settings};
+use crate::exec::read::gather::connection::{GatherConn, copy_settings, release_all};
 use crate::exec::read::gather::pass::reads_as_writer;
 use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::exec::read::gather::table_sink::{Conversion, TableSink};
@@ -34,7 +35,7 @@ use router::bind::args::time_zone::SessionZone;
 use router::bind::insert_select::InsertSelectRoute;
 use router::bind::node::Node;
 use router::bind::staged_write::StageRoute;
-use router::plan::dml::staged_write::{StagedEffect, StagingTable};
+use router::plan::dml::staged_write::{Added, StagedEffect, StagingTable};
 use router::plan::global_keys::GlobalKeys;
 use router::{Operator, QueryPlan};
 use wire::column::{ResultColumn, column_type as t};
@@ -43,8 +44,13 @@ use wire::resultset::RowFormat;
 
 /// Id of the `binary` collation.
 const BINARY: u16 = 63;
+/// ENUM_FLAG and SET_FLAG of a column definition.
+const ENUM_OR_SET: u16 = 1 << 8 | 1 << 11;
 /// A decimal of this scale may have been rounded. A greater scale marks a floating-point number as unrounded.
 const SCALE_MAX: u8 = 30;
+
+/// The rows that one staging table gets before the next has its turn.
+const BLOCK_ROWS: u64 = 50_000;
 
 const INEXACT: NoResult =
     NoResult::Declined("a value may change on its way, or raises a warning or an error");
@@ -81,42 +87,44 @@ async fn write(
         return Err(INEXACT);
     }
     check_read_only(session, stage).await?;
-    let mut gather = GatherConn::open(session, stage.gather.gather_shard, run.plan.flags).await?;
-    let staging = create_staging(session, &mut gather, stage, run).await?;
+    // The last row decides what these report.
+    let is_one_block = added.returning.is_some() || run.plan.flags.sets_last_insert_id;
+    let shards = match &route.spool_shards[..] {
+        shards @ [_, ..] if !is_one_block => shards,
+        _ => &[stage.gather.gather_shard],
+    };
+    let mut gathers = GatherConn::open_all(session, shards, run.plan.flags).await?;
+    let mut spool = create_staging(session, &mut gathers, stage, run).await?;
     let mut stream = None;
     let mut response = WriteResponse::default();
     let mut has_written = false;
     let is_pending = |stream: &InputStream| stream.rows.end().is_none();
     let batches = async {
         loop {
-            let mut batch = load(
+            let batch = load(
                 session,
-                &mut gather,
+                &mut gathers,
                 route,
-                &staging,
+                &spool[0],
                 &mut stream,
                 run,
                 &tree,
             )
             .await?;
             key_updates::check(session)?;
-            gather
-                .conn()?
-                .plan_session(&copy_settings(&session.worker), None);
             has_written = true;
-            insert::write(session, &mut gather, &staging, added, run, &mut batch).await?;
-            response.append(batch);
+            response
+                .append(write_blocks(session, &mut gathers, &mut spool, added, batch, run).await?);
             if !stream.as_ref().is_some_and(is_pending) {
                 return Ok::<_, NoResult>(());
             }
-            gather
-                .conn()?
-                .plan_session(&copy_settings(&session.worker), None);
-            gather.conn()?.run(&staging.clear()).await?;
+            let conn = gathers[0].conn()?;
+            conn.plan_session(&copy_settings(&session.worker), None);
+            conn.run(&spool[0].clear()).await?;
         }
     };
     let Err(mut why) = batches.await else {
-        return Ok(finish_returning(session, gather, stage, &[staging], run, response).await?);
+        return Ok(finish_returning(session, gathers, stage, &spool[..1], run, response).await?);
     };
     if stream.as_ref().is_some_and(is_pending)
         && is_deadlock_victim(&mut session.branches, &why).await
@@ -133,11 +141,62 @@ async fn write(
         why = input_error(error);
     }
     if !has_written {
-        gather.close(&session.worker).await;
+        release_all(gathers, &session.worker).await;
     } else if !matches!(why, NoResult::Failed(_)) {
         control::rollback_to_savepoint(&mut session.branches, BEFORE_BATCHES).await?;
     }
     Err(why)
+}
+
+/// Inserts the rows of `batch` on their shards, in the order in which they were staged.
+async fn write_blocks(
+    session: &mut Session,
+    gathers: &mut [GatherConn],
+    spool: &mut [StagingTable],
+    added: &Added,
+    mut batch: WriteResponse,
+    run: Run<'_>,
+) -> Result<WriteResponse, ExecError> {
+    let settings = copy_settings(&session.worker);
+    let rows = batch.ok.affected_rows;
+    if gathers.len() < 2 || rows <= BLOCK_ROWS {
+        gathers[0].conn()?.plan_session(&settings, None);
+        insert::write(session, &mut gathers[0], &spool[0], added, run, &mut batch).await?;
+        return Ok(batch);
+    }
+    let mut response = WriteResponse {
+        bytes: batch.bytes,
+        ..WriteResponse::default()
+    };
+    let turns = (0..gathers.len()).cycle();
+    for (first, turn) in (0..rows).step_by(BLOCK_ROWS as usize).zip(turns) {
+        let rows = BLOCK_ROWS.min(rows - first);
+        let staging = &mut spool[turn];
+        let conn = gathers[turn].conn()?;
+        conn.plan_session(&settings, None);
+        let last = conn.run(&staging.end_of_block(rows)).await?.number();
+        let last = last.ok_or_else(|| conn.broken("a staging table has lost rows"))?;
+        staging.last = Some(last);
+        let mut block = response_for(rows, 0);
+        insert::write(session, &mut gathers[turn], staging, added, run, &mut block).await?;
+        response.append(block);
+        staging.copied = last;
+    }
+    Ok(response)
+}
+
+/// Returns the response of a server that has inserted `rows` new rows.
+fn response_for(rows: u64, bytes: usize) -> WriteResponse {
+    let ok = OkPacket {
+        affected_rows: rows,
+        info: format!("Records: {rows}  Duplicates: 0  Warnings: 0").into_bytes(),
+        ..OkPacket::default()
+    };
+    WriteResponse {
+        ok,
+        bytes,
+        ..WriteResponse::default()
+    }
 }
 
 async fn is_deadlock_victim(branches: &mut Branches, why: &NoResult) -> bool {
@@ -162,13 +221,15 @@ fn can_write_while_reading(source: ShardId, staging: &StagingTable, run: Run<'_>
         && matches!(&run.plan.statement, sql::Statement::Insert(Some(insert)) if !insert.returning)
 }
 
-/// Creates the staging table, and has a server check the whole statement by running it on empty tables.
+/// Creates the staging table on each connection, and has a server check the whole statement by running it on
+/// empty tables.
 async fn create_staging(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     stage: &StageRoute,
     run: Run<'_>,
-) -> Result<StagingTable, NoResult> {
+) -> Result<Vec<StagingTable>, NoResult> {
+    let gather = &mut gathers[0];
     let writes = reads_as_writer(session, &stage.gather, &stage.staged);
     let targets = run_steps(session, gather.thread(), async |mut sources| {
         if writes {
@@ -178,11 +239,16 @@ async fn create_staging(
         create_tables(&mut sources, gather, &stage.gather, Some(&stage.staged)).await
     });
     let targets = targets.await?;
-    let mut staging = prepare_targets(session, gather, stage, targets)
+    let mut spool = prepare_targets(session, gathers, stage, targets)
         .await?
+        .concat();
+    let staging = spool.first_mut().ok_or(NEEDS_GATHER)?;
+    let checked = run_statement(session, &mut gathers[..1], run)
+        .await
         .pop()
         .ok_or(NEEDS_GATHER)?;
-    match run_statement(session, gather, run).await {
+    let gather = &mut gathers[0];
+    match checked {
         // An aggregate yields one row, which must not be written.
         Ok((ok, _)) if ok.warnings == 0 && ok.affected_rows > 0 => {
             gather
@@ -201,23 +267,28 @@ async fn create_staging(
         Ok(_) | Err(ExecError::Server(_)) => return Err(INEXACT),
         Err(error) => return Err(error.into()),
     }
-    Ok(staging)
+    Ok(spool)
 }
 
 /// Stages all rows, or the next batch of a `stream`. Returns the response that a server would have given.
 async fn load(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     route: &InsertSelectRoute,
     staging: &StagingTable,
     stream: &mut Option<InputStream>,
     run: Run<'_>,
     tree: &Tree<'_>,
 ) -> Result<WriteResponse, NoResult> {
-    let conn = gather.conn()?;
-    conn.plan_session(&client_settings(&session.worker, &session.client), None);
-    if let Some(time) = common_time(&session.client) {
-        conn.plan_clock(&time);
+    let is_spread = gathers.len() > 1;
+    let mut conns = Vec::new();
+    for gather in gathers {
+        let conn = gather.conn()?;
+        conn.plan_session(&client_settings(&session.worker, &session.client), None);
+        if let Some(time) = common_time(&session.client) {
+            conn.plan_clock(&time);
+        }
+        conns.push(conn);
     }
     let zone = run.route_context(session).args.context.zone;
     let accepts = |values: &[ResultColumn]| {
@@ -231,8 +302,9 @@ async fn load(
     };
     let names = Vec::from_iter(route.columns.iter().map(|column| column.name.clone()));
     let steps = session.client.statement.steps.clone();
-    let mut sink = TableSink::new(vec![conn], &staging.table.name, &names, &steps);
+    let mut sink = TableSink::new(conns, &staging.table.name, &names, &steps);
     sink.conversion = Some(&conversion);
+    sink.block_rows = is_spread.then_some(BLOCK_ROWS);
     let mut read = match stream {
         None => read_input(session, route, staging, stream, run.with_sink(&sink), tree).await,
         Some(_) => Ok(Outcome::default()),
@@ -250,20 +322,10 @@ async fn load(
     }
     let bytes = read?.bytes;
     stored.map_err(|_| INEXACT)?;
-    let rows = conversion.rows.get();
-    let ok = OkPacket {
-        affected_rows: rows,
-        info: format!("Records: {rows}  Duplicates: 0  Warnings: 0").into_bytes(),
-        ..OkPacket::default()
-    };
-    Ok(WriteResponse {
-        ok,
-        bytes,
-        ..WriteResponse::default()
-    })
+    Ok(response_for(conversion.rows.get(), bytes))
 }
 
-/// Runs the query or opens it as a `stream`, unless it needs temporary tables.
+/// Runs the query or opens it as a `stream`. A small one that needs temporary tables is cheaper to stage.
 async fn read_input(
     session: &mut Session,
     route: &InsertSelectRoute,
@@ -279,7 +341,8 @@ async fn read_input(
     if let Some(time) = common_time(&session.client).filter(|_| run.plan.flags.clock) {
         variables.push(("timestamp".into(), time));
     }
-    let can_stream = |shard| can_write_while_reading(shard, staging, run);
+    let is_large = !route.spool_shards.is_empty();
+    let can_stream = |shard| !is_large && can_write_while_reading(shard, staging, run);
     let execute = async |session: &mut Session, plan: &QueryPlan, run: Run<'_>| {
         let operator = plan.route_without_rows(&run.route_context(session))?;
         if let Operator::One(shard) = operator
@@ -292,7 +355,11 @@ async fn read_input(
         if !matches!(operator, Operator::One(_) | Operator::Any)
             && !operator.properties().only_streams
         {
-            return Err(NEEDS_GATHER);
+            return if is_large {
+                Ok((tree.run_query)(session, plan, run).await?.into_result()?)
+            } else {
+                Err(NEEDS_GATHER)
+            };
         }
         let child = Tree {
             plan,
@@ -349,6 +416,8 @@ fn is_exact(value: &ResultColumn, target: &Column, zone: SessionZone) -> bool {
         }
         t::JSON | t::GEOMETRY => false,
         _ if value.collation == BINARY => name.ends_with("binary") || name.ends_with("blob"),
+        // A string that is no date raises a warning. An ENUM or a SET may be converted as a number.
+        _ if is_date || name == "time" => value.flags & ENUM_OR_SET == 0,
         _ => !target.collation.is_empty() || matches!(name, "uuid" | "inet4" | "inet6"),
     }
 }

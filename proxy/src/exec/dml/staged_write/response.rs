@@ -19,8 +19,13 @@ pub(super) struct WriteResponse {
 }
 
 impl WriteResponse {
-    /// Adds the response to a later batch of the same INSERT.
+    /// Adds the response to a later part of the same statement.
     pub(super) fn append(&mut self, later: Self) {
+        if self.ok == OkPacket::default() && self.insert_id.is_none() {
+            let bytes = self.bytes + later.bytes;
+            *self = Self { bytes, ..later };
+            return;
+        }
         if self.insert_id.is_none() && later.ok.last_insert_id != 0 {
             self.ok.last_insert_id = later.ok.last_insert_id;
         }

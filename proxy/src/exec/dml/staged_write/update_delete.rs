@@ -1,9 +1,10 @@
 //! Applies a staged UPDATE or DELETE: writes the rows that changed in the temporary table to their shards.
 
-use super::row_routing::{Cell, cells, put_row, shards_of};
+use super::row_routing::{Cell, put_row, shards_of};
+use super::staged_rows;
 use super::writer::{Options, Writer, counted};
 use crate::exec::Run;
-use crate::exec::read::gather::connection::GatherConn;
+use crate::exec::read::gather::connection::{GatherConn, threads};
 use crate::exec::read::gather::source::{client_settings, run_steps};
 use crate::session::{ExecError, Session};
 use catalog::{Catalog, Placement, SameName, ShardId, Table};
@@ -13,7 +14,7 @@ use router::bind::insert::global_keys::explicit_id_refusal;
 use router::plan::dml::staged_write::{
     ChangeOrder, RowStatement, StagedWrite, StagingDefinition, StagingTable,
 };
-use shard::{Batch, RowStream};
+use shard::Batch;
 use smallvec::SmallVec;
 use sql::Statement;
 use sql::insert::InsertVerb;
@@ -22,20 +23,6 @@ use sql::insert::InsertVerb;
 const DELETE: usize = 0;
 const REWRITE: usize = 1;
 const INSERT: usize = 2;
-
-/// Saves the before images of the copied rows.
-pub(super) async fn save_before_images(
-    gather: &mut GatherConn,
-    staging: &StagingTable,
-    order: &ChangeOrder,
-) -> Result<(), ExecError> {
-    if staging.target.primary.is_empty() {
-        let table = staging.table.name.to_string();
-        return Err(WriteError::StagedWithoutKey { table }.into());
-    }
-    let definition = staging.definition_of_before(order);
-    Ok(gather.define(&staging.before(), &[], &definition).await?)
-}
 
 /// The change that the statement made to a row.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -150,7 +137,7 @@ struct Applier<'a, 's> {
 /// Applies the changes to the shards. Returns how many of the deleted rows a cascade had already deleted.
 pub(super) async fn write(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     staging: &StagingTable,
     staged: &StagedWrite,
     run: Run<'_>,
@@ -161,7 +148,9 @@ pub(super) async fn write(
     if has_triggers {
         // Triggers see times in the client's time zone.
         let settings = client_settings(&session.worker, &session.client);
-        gather.conn()?.plan_session(&settings, None);
+        for gather in gathers.iter_mut() {
+            gather.conn()?.plan_session(&settings, None);
+        }
     }
     let options = Options {
         counted: counted(run.catalog, &staging.table),
@@ -175,7 +164,7 @@ pub(super) async fn write(
         RowStatement::insert(staging, InsertVerb::Insert, Vec::new()),
     ];
     let mut leaves_shard = false;
-    let result = run_steps(session, gather.thread(), async |mut sources| {
+    let result = run_steps(session, threads(gathers), async |mut sources| {
         if has_triggers {
             sources = sources.with_client_settings();
         }
@@ -190,7 +179,7 @@ pub(super) async fn write(
             order,
             adds: staged.upsert.is_some(),
         };
-        let result = applier.apply(gather).await;
+        let result = applier.apply(gathers).await;
         leaves_shard = applier.leaves_shard;
         let sums = applier.writer.end(result).await?;
         // A rewritten row counts as two affected rows.
@@ -216,67 +205,67 @@ pub(super) async fn write(
 
 impl Applier<'_, '_> {
     /// Applies deletes and in-place updates first, so that reinserted rows find their keys free.
-    async fn apply(&mut self, gather: &mut GatherConn) -> Result<(), ExecError> {
-        self.pass(gather, Phase::Change).await?;
+    async fn apply(&mut self, gathers: &mut [GatherConn]) -> Result<(), ExecError> {
+        self.pass(gathers, Phase::Change).await?;
         self.writer.flush().await?;
         if self.moves {
-            self.pass(gather, Phase::Reinsert).await?;
+            self.pass(gathers, Phase::Reinsert).await?;
             self.writer.flush().await?;
         }
         if self.adds {
-            self.add_new(gather).await?;
+            self.add_new(gathers).await?;
             self.writer.flush().await?;
         }
         Ok(())
     }
 
-    async fn add_new(&mut self, gather: &mut GatherConn) -> Result<(), ExecError> {
+    async fn add_new(&mut self, gathers: &mut [GatherConn]) -> Result<(), ExecError> {
         let select = self.staging.new_rows();
-        let conn = gather.conn()?;
-        let mut rows = RowStream::select(conn, &select).await?;
-        while rows.next_row(conn).await? {
-            let cells = cells(&rows).map_err(|e| conn.broken(e))?;
-            self.put(INSERT, &cells).await?;
-        }
-        Ok(())
+        staged_rows::for_each(gathers, &select, async |cells| {
+            self.put(INSERT, cells).await
+        })
+        .await
     }
 
     /// Scans the differences and sends the rows of one phase.
-    async fn pass(&mut self, gather: &mut GatherConn, phase: Phase) -> Result<(), ExecError> {
+    async fn pass(&mut self, gathers: &mut [GatherConn], phase: Phase) -> Result<(), ExecError> {
         let select = self.staging.differences(self.order);
-        let conn = gather.conn()?;
-        let mut rows = RowStream::select(conn, &select).await?;
+        staged_rows::for_each(gathers, &select, async |cells| {
+            self.send_change(cells, phase).await
+        })
+        .await
+    }
+
+    /// Sends what `phase` needs of one row of the differences.
+    async fn send_change(&mut self, cells: &[Cell<'_>], phase: Phase) -> Result<(), ExecError> {
         let width = self.classifier.target.columns.len();
-        while rows.next_row(conn).await? {
-            self.writer.check_interruption()?;
-            let cells = cells(&rows).map_err(|e| conn.broken(e))?;
-            let (old, rest) = cells.split_at(width.min(cells.len()));
-            let (mark, new) = rest.split_at(rest.len().min(1));
-            let exists = mark.first().is_some_and(|m| m.1.is_some());
-            match (self.classifier.classify(old, new, exists), phase) {
-                (ChangeKind::Unchanged, _)
-                | (ChangeKind::Deleted | ChangeKind::Updated, Phase::Reinsert) => {}
-                (ChangeKind::Deleted, Phase::Change)
-                    if self.order.is_order_unknown && self.expected[DELETE] > 0 =>
-                {
-                    let table = self.classifier.table.name.to_string();
-                    return Err(WriteError::StagedOrder { table }.into());
-                }
-                (ChangeKind::Deleted, Phase::Change) => self.put(DELETE, old).await?,
-                (ChangeKind::Updated, Phase::Change) => {
-                    self.observe_id(old, new).await?;
-                    self.put(REWRITE, new).await?;
-                }
-                (ChangeKind::Moved, Phase::Change) => {
-                    self.classifier.check_move()?;
-                    self.observe_id(old, new).await?;
-                    self.moves = true;
-                    self.leaves_shard =
-                        self.leaves_shard || self.shards(old).await? != self.shards(new).await?;
-                    self.put(DELETE, old).await?;
-                }
-                (ChangeKind::Moved, Phase::Reinsert) => self.put(INSERT, new).await?,
+        self.writer.check_interruption()?;
+        let (old, rest) = cells.split_at(width.min(cells.len()));
+        let (mark, new) = rest.split_at(rest.len().min(1));
+        let exists = mark.first().is_some_and(|m| m.1.is_some());
+        match (self.classifier.classify(old, new, exists), phase) {
+            (ChangeKind::Unchanged, _)
+            | (ChangeKind::Deleted | ChangeKind::Updated, Phase::Reinsert) => {}
+            (ChangeKind::Deleted, Phase::Change)
+                if self.order.is_order_unknown && self.expected[DELETE] > 0 =>
+            {
+                let table = self.classifier.table.name.to_string();
+                return Err(WriteError::StagedOrder { table }.into());
             }
+            (ChangeKind::Deleted, Phase::Change) => self.put(DELETE, old).await?,
+            (ChangeKind::Updated, Phase::Change) => {
+                self.observe_id(old, new).await?;
+                self.put(REWRITE, new).await?;
+            }
+            (ChangeKind::Moved, Phase::Change) => {
+                self.classifier.check_move()?;
+                self.observe_id(old, new).await?;
+                self.moves = true;
+                self.leaves_shard =
+                    self.leaves_shard || self.shards(old).await? != self.shards(new).await?;
+                self.put(DELETE, old).await?;
+            }
+            (ChangeKind::Moved, Phase::Reinsert) => self.put(INSERT, new).await?,
         }
         Ok(())
     }

@@ -26,6 +26,7 @@ fn batch_of(statement: &RowStatement) -> Batch {
     )
     .with_one_row_as(statement.for_one_row.clone());
     match &statement.condition {
+        _ if statement.is_row_by_row => batch.row_by_row(),
         Some(condition) => batch.of_conditions(condition),
         None => batch,
     }

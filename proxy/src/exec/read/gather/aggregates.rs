@@ -52,7 +52,9 @@ pub(in crate::exec) async fn load_aggregates(
         }
         if let Some(rest) = &route.gather {
             let mut fetcher = Fetcher::new(rest, run, Locking::NOTHING, time);
-            let ended = fetcher.advance(&mut sources, &mut budget, gather).await?;
+            let ended = fetcher
+                .advance(&mut sources, &mut budget, std::slice::from_mut(gather))
+                .await?;
             return Ok(matches!(ended, Progress::Done));
         }
         Ok(true)

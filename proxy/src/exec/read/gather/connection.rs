@@ -9,9 +9,12 @@ use crate::session::{ExecError, Session};
 use crate::worker::Worker;
 use catalog::{Catalog, ShardId, TableName};
 use errors::{AvailabilityError, ReadError};
+use futures_util::future::try_join_all;
 use router::bind::gather::GatherRoute;
+use router::plan::dml::staged_write::{ROW_COLUMN, TriggeredUpdate};
 use router::plan::select::gather::GatherTable;
 use router::plan::select::gather::full_text::FullTextPredicates;
+use router::plan::select::gather::partition_selection::without_partitions;
 use router::plan::select::gather::reopen::{avoid_reopen, copy_name};
 use router::plan::select::gather::tie_breakers::TieBreakers;
 use router::{PlanContext, Refusal, StatementFlags};
@@ -93,9 +96,14 @@ pub(in crate::exec) struct GatherConn {
     pub(super) tie_breakers: Option<TieBreakers>,
     /// The value of NOW() in the predicates that the shards have evaluated.
     pub(super) time: Option<String>,
+    /// The fetches have taken over the statement's PARTITION clauses.
+    pub(super) has_partition_clauses: bool,
+    /// Set if the statement must mark the rows that it matches.
+    pub(in crate::exec) triggered: Option<TriggeredUpdate>,
 }
 
 /// A temporary table on the gather connection.
+#[derive(Clone)]
 struct TempTable {
     name: TableName,
     /// The columns that are loaded.
@@ -130,6 +138,19 @@ impl GatherConn {
         Ok(Self::new(&session.worker, &session.client, owner)?)
     }
 
+    /// Leases a connection to each of `shards`, in their order.
+    pub(in crate::exec) async fn open_all(
+        session: &Session,
+        shards: &[ShardId],
+        flags: StatementFlags,
+    ) -> Result<Vec<Self>, ExecError> {
+        let mut gathers = Vec::new();
+        for shard in shards {
+            gathers.push(Self::open(session, *shard, flags).await?);
+        }
+        Ok(gathers)
+    }
+
     /// Sets a connection up for copying.
     pub(super) fn new(
         worker: &Worker,
@@ -144,6 +165,8 @@ impl GatherConn {
             searches: FullTextPredicates::default(),
             tie_breakers: None,
             time: None,
+            has_partition_clauses: false,
+            triggered: None,
         };
         let database = client.database.on_servers();
         let conn = gather.conn()?;
@@ -206,7 +229,7 @@ impl GatherConn {
         sql: &str,
     ) -> Result<(), ShardError> {
         self.conn()?.create_internal_table(sql).await?;
-        self.note(name, columns);
+        self.note(name, columns, Some(sql.to_string()));
         Ok(())
     }
 
@@ -219,17 +242,36 @@ impl GatherConn {
     ) -> Result<(), ShardError> {
         let conn = self.conn()?;
         conn.define_gather_table(&name.quoted(), definition).await?;
-        self.note(name, columns);
+        self.note(name, columns, None);
         Ok(())
     }
 
-    fn note(&mut self, name: &TableName, columns: &[String]) {
+    fn note(&mut self, name: &TableName, columns: &[String], create: Option<String>) {
         self.tables.push(TempTable {
             name: name.clone(),
             columns: columns.to_vec(),
             order: Vec::new(),
-            create: None,
+            create,
         });
+    }
+
+    /// Creates, empty, those tables of `other` that hide real ones and that this connection lacks.
+    pub(in crate::exec) async fn create_tables_of(
+        &mut self,
+        other: &Self,
+    ) -> Result<(), ShardError> {
+        self.has_partition_clauses = other.has_partition_clauses;
+        for table in &other.tables {
+            if let Some(create) = &table.create
+                && self.tables.iter().all(|own| own.name != table.name)
+            {
+                self.conn()?
+                    .create_gather_table(&table.name.quoted(), create)
+                    .await?;
+                self.tables.push(table.clone());
+            }
+        }
+        Ok(())
     }
 
     /// Creates the temporary table for a table that is only read. On MariaDB it has no key unless it needs
@@ -286,9 +328,29 @@ impl GatherConn {
         Some((table.create.clone()?, table.columns.clone()))
     }
 
+    /// Rewrites a statement so that it can run on the temporary tables. Returns `None` if no rewrite is needed.
+    /// `added` is the target of an INSERT.
+    pub(in crate::exec) async fn adapt(
+        &mut self,
+        worker: &Worker,
+        ctx: PlanContext<'_>,
+        text: &[u8],
+        added: Option<&TableName>,
+    ) -> Result<Option<Vec<u8>>, ExecError> {
+        if !self.has_partition_clauses {
+            return self.avoid_reopen(worker, ctx, text, added).await;
+        }
+        let lexed = Lexed::new(text, ctx.mode, ctx.flavor).map_err(Refusal::syntax)?;
+        let text = without_partitions(text, &lexed.tokens);
+        Ok(self
+            .avoid_reopen(worker, ctx, &text, added)
+            .await?
+            .or(Some(text)))
+    }
+
     /// Rewrites a statement for MySQL, which can open a temporary table only once per statement, and clones
-    /// tables as needed. Returns `None` if no rewrite is needed. `added` is the target of an INSERT.
-    pub(super) async fn avoid_reopen(
+    /// tables as needed.
+    async fn avoid_reopen(
         &mut self,
         worker: &Worker,
         ctx: PlanContext<'_>,
@@ -313,7 +375,8 @@ impl GatherConn {
         Ok(Some(rewritten.text))
     }
 
-    async fn clone_tables(
+    /// Creates the duplicate of each of `copies`, with its rows.
+    pub(in crate::exec) async fn clone_tables(
         &mut self,
         worker: &Worker,
         copies: &[TableName],
@@ -322,7 +385,7 @@ impl GatherConn {
         for (n, of) in copies.iter().enumerate() {
             let name = TableName::new(&of.database, copy_name(n));
             let columns = match self.tables.iter().find(|t| t.name == *of) {
-                Some(table) => table.columns.clone(),
+                Some(table) => table.cloned_columns(),
                 None => continue,
             };
             if self.tables.iter().any(|t| t.name == name) {
@@ -399,6 +462,20 @@ impl GatherConn {
         Ok(())
     }
 
+    /// Turns the connection into a branch on which the tables stay, and which is closed when it is dropped.
+    pub(in crate::exec) fn into_pinned_branch(
+        mut self,
+        shard: ShardId,
+    ) -> Result<Branch, ShardError> {
+        self.conn()?.mark_state_known();
+        let Owner::Statement(lease) = std::mem::replace(&mut self.owner, Owner::Returned) else {
+            return Err(RETURNED.into());
+        };
+        let mut branch = Branch::new(shard, lease);
+        branch.pins.intermediate_tables = true;
+        Ok(branch)
+    }
+
     /// Drops the tables and releases the connection. If the DROP fails, the connection is closed.
     pub(in crate::exec) async fn close(mut self, worker: &Worker) {
         self.closed = self.drop_tables(worker).await.is_ok();
@@ -439,6 +516,39 @@ impl GatherConn {
         conn.drop_temporary_tables(&names).await?;
         self.tables.clear();
         Ok(())
+    }
+}
+
+impl TempTable {
+    /// The columns that a duplicate gets. The rows of a staging table keep their numbers.
+    fn cloned_columns(&self) -> Vec<String> {
+        let is_numbered = self
+            .create
+            .as_ref()
+            .is_some_and(|create| create.contains(ROW_COLUMN));
+        let number = is_numbered.then(|| ROW_COLUMN.to_string());
+        self.columns.iter().cloned().chain(number).collect()
+    }
+}
+
+/// Gives all connections the tables that the first one has, empty.
+pub(in crate::exec) async fn share_tables(gathers: &mut [GatherConn]) -> Result<(), ShardError> {
+    if let [first, others @ ..] = gathers {
+        try_join_all(others.iter_mut().map(|other| other.create_tables_of(first))).await?;
+    }
+    Ok(())
+}
+
+/// Returns the server threads that an interruption must kill.
+pub(in crate::exec) fn threads(gathers: &mut [GatherConn]) -> Vec<ServerThread> {
+    gathers.iter_mut().filter_map(GatherConn::thread).collect()
+}
+
+/// Releases the connections of a statement. Those of a repartition are closed, because MySQL frees the space
+/// of their tables only then.
+pub(in crate::exec) async fn release_all(mut gathers: Vec<GatherConn>, worker: &Worker) {
+    if let Some(only) = gathers.pop().filter(|_| gathers.is_empty()) {
+        only.close(worker).await;
     }
 }
 

@@ -20,7 +20,7 @@ pub(super) async fn copy_from_shards(
 ) -> Result<u32, ExecError> {
     let statement = &sources.client.statement;
     let profiled = statement.profile.enter("fetch", query.select);
-    let before = *budget;
+    let before = budget.clone();
     let sink = gather.sink(table, &statement.steps)?;
     let copying = query.read(sources, async |_, rows| {
         budget.spend(rows.row().len())?;

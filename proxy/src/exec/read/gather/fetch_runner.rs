@@ -1,7 +1,8 @@
 //! Runs the reads that load the temporary tables, one at a time in schedule order.
 
-use super::connection::GatherConn;
+use super::connection::{GatherConn, share_tables};
 use super::fetch::copy_from_shards;
+use super::partitioner::Partitioner;
 use super::pushdown_error::is_expression_error;
 use super::reference_locks;
 use super::semi_join;
@@ -118,23 +119,26 @@ impl<'r> Fetcher<'r> {
         &mut self,
         sources: &mut Sources<'_>,
         budget: &mut Budget,
-        gather: &mut GatherConn,
+        gathers: &mut [GatherConn],
     ) -> Result<Progress, ExecError> {
         let catalog = self.run.catalog;
         let route = self.route;
         let mut resumed = self.next.take().map(FetchStep::Copy);
         if resumed.is_none() {
+            let gather = &mut gathers[0];
             gather.searches = route.searches.clone();
             gather.tie_breakers = route.tie_breakers.clone();
             super::view_collation::check(sources, catalog, route).await?;
             Box::pin(super::view_query::check_computed(sources, catalog, route)).await?;
             self.targets = create_tables(sources, gather, route, self.locking.staged).await?;
+            share_tables(gathers).await?;
         }
         loop {
             let is_new = resumed.is_none();
             let (read, purpose) = match resumed.take().or_else(|| self.schedule.step()) {
                 None => return Ok(Progress::Done),
                 Some(FetchStep::Keys(source, link)) => {
+                    let gather = &mut gathers[0];
                     let keys =
                         semi_join::keys(sources.worker, sources.client, gather, source, link);
                     let keys = keys.await?;
@@ -160,7 +164,7 @@ impl<'r> Fetcher<'r> {
                 return Ok(Progress::FirstRows(first));
             }
             let result = self
-                .execute_read(sources, budget, gather, &read, purpose)
+                .execute_read(sources, budget, gathers, &read, purpose)
                 .await;
             let pushdown_failed = result
                 .as_ref()
@@ -211,7 +215,7 @@ impl<'r> Fetcher<'r> {
         &mut self,
         sources: &mut Sources<'_>,
         budget: &mut Budget,
-        gather: &mut GatherConn,
+        gathers: &mut [GatherConn],
         read: &TableRead<'r>,
         purpose: Purpose,
     ) -> Result<u32, ExecError> {
@@ -221,7 +225,7 @@ impl<'r> Fetcher<'r> {
         if lock.is_empty() && std::mem::take(&mut self.has_new_locks) {
             sources.follow_locks(&read.shards).await?;
         }
-        let known = self.hintable_indexes(sources, gather, read).await?;
+        let known = self.hintable_indexes(sources, &gathers[0], read).await?;
         if needs_session {
             sources.use_predicate_settings()
         } else {
@@ -240,7 +244,7 @@ impl<'r> Fetcher<'r> {
             None => None,
         };
         let read = claimed.as_ref().unwrap_or(read);
-        let (columns, order) = gather.loaded_columns(&table.name);
+        let (columns, order) = gathers[0].loaded_columns(&table.name);
         // EXPLAIN needs the locking clause too: a non-locking read would establish the transaction's
         // snapshot.
         let with_lock = |select: Vec<u8>| [&select[..], b" ", lock].concat();
@@ -272,10 +276,17 @@ impl<'r> Fetcher<'r> {
             self.schedule.record_estimate(estimate);
             return Ok(0);
         }
-        let warnings = copy_from_shards(sources, gather, &table.name, query, budget).await?;
+        let warnings = match &self.route.partitioning {
+            None => copy_from_shards(sources, &mut gathers[0], &table.name, query, budget).await?,
+            Some(partitioning) => {
+                let mut partitioner =
+                    Partitioner::new(sources, catalog, partitioning, &table.name, budget);
+                Box::pin(partitioner.copy(sources, gathers, query)).await?
+            }
+        };
         if locks && claimed.is_none() && !read.copied.also_locked_on.is_empty() {
             // With LIMIT, another shard could lock different rows.
-            let (columns, _) = gather.loaded_columns(&table.name);
+            let (columns, _) = gathers[0].loaded_columns(&table.name);
             let select = &with_lock(read.without_limit().select(columns, &[], &known));
             // One shard at a time, in lock order.
             for shards in read.copied.also_locked_on.chunks(1) {

@@ -152,7 +152,15 @@ impl LimitJoin<'_> {
         part: LeadingRows,
     ) -> Result<PassResult, ExecError> {
         let route = self.route.with_leading_rows(part);
-        let gathered = match pass::run(self.session, self.gather, &route, locking, self.run).await {
+        let gathered = match pass::run(
+            self.session,
+            std::slice::from_mut(self.gather),
+            &route,
+            locking,
+            self.run,
+        )
+        .await
+        {
             Ok(PassOutcome::Gathered(gathered)) => gathered,
             Ok(PassOutcome::PushdownFailed(_)) => return Ok(PassResult::Unusable),
             Ok(PassOutcome::NotTried) => return Ok(PassResult::NotTried),

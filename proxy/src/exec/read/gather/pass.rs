@@ -1,6 +1,6 @@
 //! A gather pass: recreates and loads all temporary tables of a route.
 
-use super::connection::GatherConn;
+use super::connection::{GatherConn, threads};
 use super::fetch_runner::{Fetcher, Locking, Progress, count_reads};
 use super::limit_locking;
 use super::probe;
@@ -27,17 +27,19 @@ pub(super) enum PassOutcome {
 
 pub(super) async fn run(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     route: &GatherRoute,
     locking: Locking<'_>,
     run: Run<'_>,
 ) -> Result<PassOutcome, ExecError> {
-    let time = gather.time.clone();
+    let time = gathers[0].time.clone();
     let isolation = isolation_variable(&session.worker);
     let mut fetcher = Fetcher::new(route, run, locking, time.as_deref());
     fetcher.estimates = Some(&run.plan.estimates);
     let mut budget = Budget::new(&session.worker);
-    gather.clear(&session.worker).await?;
+    for gather in gathers.iter_mut() {
+        gather.clear(&session.worker).await?;
+    }
     let steps = session.client.statement.steps.clone();
     let writes = locking
         .staged
@@ -45,7 +47,7 @@ pub(super) async fn run(
     loop {
         let worker = &*session.worker;
         let client = &session.client;
-        let thread = gather.thread();
+        let threads = threads(gathers);
         let sources = Sources::for_reads(worker, client, &mut session.branches, count_reads(route));
         let mut sources = if locking.is_dry_run {
             sources.outside_transaction(isolation)
@@ -59,7 +61,7 @@ pub(super) async fn run(
             if locking.is_dry_run && !connect(&mut sources, route).await {
                 return Ok(None);
             }
-            let progress = fetcher.advance(&mut sources, &mut budget, gather).await?;
+            let progress = fetcher.advance(&mut sources, &mut budget, gathers).await?;
             match &progress {
                 Progress::Done => sources.close().await?,
                 Progress::PushdownFailed(_) => sources.abandon().await,
@@ -70,7 +72,7 @@ pub(super) async fn run(
             Ok::<_, ExecError>(Some(progress))
         };
         let result = steps
-            .wait(worker, &session.io, &client.info, thread, work)
+            .wait(worker, &session.io, &client.info, threads, work)
             .await;
         drop(sources);
         match session.branches.after_steps(client, result).await? {
@@ -88,12 +90,16 @@ pub(super) async fn run(
             }
         }
     }
-    if let Some(table) = probe::find_repeated_hour(session, gather, route).await? {
-        return Ok(PassOutcome::PushdownFailed(table));
+    for gather in gathers {
+        if let Some(table) = probe::find_repeated_hour(session, gather, route).await? {
+            return Ok(PassOutcome::PushdownFailed(table));
+        }
+        let views = gather.compute_views(&session.worker, &session.client, run.catalog, route);
+        session.cancellable(views).await??;
     }
-    let views = gather.compute_views(&session.worker, &session.client, run.catalog, route);
-    session.cancellable(views).await??;
-    let bytes = budget.bytes;
+    let bytes = budget
+        .bytes
+        .max(budget.partition_bytes.iter().sum::<u64>() as usize);
     let targets = fetcher.targets;
     Ok(PassOutcome::Gathered(Gathered { bytes, targets }))
 }

@@ -56,7 +56,8 @@ async fn run(session: &mut Session, route: &GatherRoute, run: Run<'_>) -> ExecRe
             .count()
     };
     let pinned_before = pinned(session);
-    let gathered = row_copy::copy(session, &mut gather, route, None, run).await;
+    let gathered =
+        row_copy::copy(session, std::slice::from_mut(&mut gather), route, None, run).await;
     let had_lost = had_lost || pinned(session) < pinned_before;
     let result = match gathered {
         Ok(_) => run_statement(session, &mut gather, run).await,

@@ -36,7 +36,7 @@ pub(in crate::exec) async fn find_repeated_hour(
 }
 
 /// Returns the raw rows of a single-column query with LIMIT, or `None` if it raises a warning or fails.
-pub(super) async fn query_rows(
+pub(in crate::exec) async fn query_rows(
     session: &Session,
     gather: &mut GatherConn,
     select: &[u8],

@@ -18,12 +18,19 @@ pub(in crate::exec) async fn build(
 ) -> Result<Request, ExecError> {
     let text = run.text;
     let tokens = &run.lexed.tokens;
-    // A statement has either full-text searches or tie-breakers.
+    // A statement has at most one of these, or full-text searches.
+    let marked = gather
+        .triggered
+        .as_ref()
+        .and_then(|t| t.with_mark(text, tokens));
     let sorted = gather
         .tie_breakers
         .as_ref()
         .and_then(|t| t.add_to(text, tokens));
-    let request = match sorted.or_else(|| gather.searches.strip_pushed_down(text, tokens)) {
+    let request = match sorted
+        .or(marked)
+        .or_else(|| gather.searches.strip_pushed_down(text, tokens))
+    {
         None => leased::request(session, run),
         Some(text) => {
             let tokens = session.lex(&text)?.tokens;
@@ -50,7 +57,7 @@ pub(in crate::exec) async fn build(
     };
     let (_, login) = gather.pool_and_login()?;
     let ending = StatementCanceller::with_client(login, gather.conn()?.thread_id);
-    let rewrite = gather.avoid_reopen(&session.worker, ctx, text, added.as_ref());
+    let rewrite = gather.adapt(&session.worker, ctx, text, added.as_ref());
     let Some(text) = ending
         .wait(&session.io, &session.client.info, rewrite)
         .await?

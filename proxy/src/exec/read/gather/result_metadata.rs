@@ -57,7 +57,7 @@ pub(crate) async fn table_from_query(
             .await?;
         let database = client.database.on_servers();
         let ctx = client.plan_context(worker, catalog);
-        let rewritten = gather.avoid_reopen(worker, ctx, query, None).await?;
+        let rewritten = gather.adapt(worker, ctx, query, None).await?;
         let read = rewritten.as_deref().unwrap_or(query);
         // The query is the last part of the CREATE statement.
         let head = create.as_bytes().strip_suffix(query);
@@ -110,7 +110,7 @@ pub(crate) async fn prepare_statement(
         }
         sources.close().await?;
         let ctx = client.plan_context(worker, catalog);
-        let rewritten = gather.avoid_reopen(worker, ctx, text, added).await?;
+        let rewritten = gather.adapt(worker, ctx, text, added).await?;
         let conn = gather.conn_for(client)?;
         let prepared = conn.prepare(rewritten.as_deref().unwrap_or(text)).await?;
         let prepared = prepared.map_err(ExecError::Server)?;

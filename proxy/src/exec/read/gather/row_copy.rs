@@ -16,10 +16,11 @@ use router::plan::dml::staged_write::StagedWrite;
 use std::borrow::Cow;
 use txn::read_validation::ReadValidation;
 
-/// Creates and loads all temporary tables. For a staged write, locks the rows as a single server would.
+/// Creates and loads all temporary tables, with one of `gathers` for each destination of `route`. For a
+/// staged write, locks the rows as a single server would.
 pub(in crate::exec) async fn copy(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     route: &GatherRoute,
     staged: Option<&StagedWrite>,
     run: Run<'_>,
@@ -47,21 +48,29 @@ pub(in crate::exec) async fn copy(
         staged,
         is_dry_run: false,
     };
-    let evaluates_twice = route.leading.is_some() || route.tables.iter().any(|t| t.needs_session());
+    let evaluates_twice = route.leading.is_some()
+        || gathers.len() > 1
+        || staged.is_some_and(|staged| staged.triggered.is_some())
+        || route.tables.iter().any(|t| t.needs_session());
     if (evaluates_twice || run.plan.flags.locking) && run.plan.flags.clock {
-        gather.time = cross_shard_write::common_time(&session.client);
+        for gather in gathers.iter_mut() {
+            gather.time = cross_shard_write::common_time(&session.client);
+        }
     }
     let worker = session.worker.clone();
     let steps = session.client.statement.steps.clone();
-    let passes = Box::pin(passes(session, gather, route, locking, run));
-    let gathered = with_gather_timeout(&worker, &steps, passes).await?;
+    let passes = Box::pin(passes(session, gathers, route, locking, run));
+    let gathered = match route.partitioning {
+        Some(_) => passes.await?,
+        None => with_gather_timeout(&worker, &steps, passes).await?,
+    };
     key_updates::check(session)?;
     Ok(gathered)
 }
 
 async fn passes(
     session: &mut Session,
-    gather: &mut GatherConn,
+    gathers: &mut [GatherConn],
     route: &GatherRoute,
     locking: Locking<'_>,
     run: Run<'_>,
@@ -71,6 +80,7 @@ async fn passes(
         route.to_mut().disable_string_limit_pushdown();
     }
     if route.leading.is_some()
+        && let [gather] = gathers
         && let Some(gathered) =
             Box::pin(limit_join::copy(session, gather, &route, locking, run)).await?
     {
@@ -78,7 +88,7 @@ async fn passes(
     }
     // Pushdown fails at most once per table.
     for _ in 0..=route.tables.len() {
-        match pass::run(session, gather, &route, locking, run).await? {
+        match pass::run(session, gathers, &route, locking, run).await? {
             PassOutcome::Gathered(gathered) => return Ok(gathered),
             PassOutcome::PushdownFailed(table) => route.to_mut().disable_session_pushdown(&table),
             PassOutcome::NotTried => break,

@@ -76,10 +76,10 @@ pub(in crate::exec) fn client_settings(worker: &Worker, client: &ClientState) ->
 }
 
 /// Runs a multi-step operation on the session's shards. KILL QUERY interrupts it without losing the
-/// transaction. `scratch` is an extra connection that it uses.
+/// transaction. `scratch` has the extra connections that it uses.
 pub(in crate::exec) async fn run_steps<T>(
     s: &mut Session,
-    scratch: Option<ServerThread>,
+    scratch: impl IntoIterator<Item = ServerThread>,
     work: impl AsyncFnOnce(Sources<'_>) -> Result<T, ExecError>,
 ) -> Result<T, ExecError> {
     let sources = Sources::new(&s.worker, &s.client, &mut s.branches);

@@ -8,6 +8,7 @@ use errors::{AvailabilityError, ReadError, SessionError};
 use futures_util::future::join_all;
 use shard::{Batch, ServerConn};
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use wire::column::ResultColumn;
 use wire::rows::RowsEnd;
 
@@ -30,6 +31,9 @@ pub(in crate::exec) struct TableSink<'c> {
     steps: &'c Steps,
     /// Set if the table's types are not those of the rows.
     pub conversion: Option<&'c Conversion<'c>>,
+    /// If set, the connections take turns to get this many rows, instead of each getting all.
+    pub block_rows: Option<u64>,
+    pushed_rows: Cell<u64>,
 }
 
 impl<'c> TableSink<'c> {
@@ -46,11 +50,46 @@ impl<'c> TableSink<'c> {
             error: RefCell::default(),
             steps,
             conversion: None,
+            block_rows: None,
+            pushed_rows: Cell::new(0),
         }
     }
 
-    fn add(&self, columns: &[ResultColumn], row: &[u8]) -> Result<(), ExecError> {
-        for (_, batch) in self.targets.borrow_mut().iter_mut() {
+    /// Inserts a row only on the connections at the positions in `targets`.
+    pub(in crate::exec) async fn insert(
+        &self,
+        targets: Range<usize>,
+        columns: &[ResultColumn],
+        row: &[u8],
+    ) -> Result<(), ExecError> {
+        self.add(targets.clone(), columns, row)?;
+        if self.targets.borrow()[targets]
+            .iter()
+            .any(|(_, batch)| batch.may_be_full())
+        {
+            self.send_full().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the positions of the connections that get the next row of an operator.
+    fn next_targets(&self) -> Range<usize> {
+        let count = self.targets.borrow().len();
+        let Some(block_rows) = self.block_rows else {
+            return 0..count;
+        };
+        let block = self.pushed_rows.replace(self.pushed_rows.get() + 1) / block_rows;
+        let target = (block % count as u64) as usize;
+        target..target + 1
+    }
+
+    fn add(
+        &self,
+        targets: Range<usize>,
+        columns: &[ResultColumn],
+        row: &[u8],
+    ) -> Result<(), ExecError> {
+        for (_, batch) in &mut self.targets.borrow_mut()[targets] {
             if batch.add(columns, row).is_err() {
                 let what = "a row to copy does not match its column definitions";
                 return Err(AvailabilityError::UnexpectedState { what }.into());
@@ -126,11 +165,13 @@ impl<Io> RowSink<Io> for TableSink<'_> {
             .borrow_mut()
             .iter_mut()
             .for_each(|(_, batch)| batch.clear());
+        self.pushed_rows.set(0);
     }
 
     fn push(&self, _io: &mut Io, row: Row<'_>) {
         if self.error.borrow().is_none() {
-            self.error.replace(self.add(row.columns, row.bytes).err());
+            self.error
+                .replace(self.add(self.next_targets(), row.columns, row.bytes).err());
         }
     }
 

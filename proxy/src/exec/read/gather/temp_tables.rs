@@ -22,12 +22,14 @@ use shard::{ServerConn, ShardError};
 use std::time::Duration;
 
 /// The row and byte limits of a gather, and the amounts used so far.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct Budget {
     bytes_max: usize,
     rows_max: u64,
     pub bytes: usize,
     pub rows: u64,
+    /// The bytes that a repartition has sent to each of its shards.
+    pub partition_bytes: Vec<u64>,
 }
 
 impl Budget {
@@ -38,6 +40,7 @@ impl Budget {
             rows_max: config.gather_rows_max.get(),
             bytes: 0,
             rows: 0,
+            partition_bytes: Vec::new(),
         }
     }
 
@@ -89,6 +92,7 @@ pub(in crate::exec) async fn create_tables(
     for copied in &route.tables {
         let table = &copied.table;
         let name = &copied.table.name;
+        gather.has_partition_clauses |= table.partitions.is_some();
         let first = copied.shards.first().ok_or_else(router::plan::no_shards)?;
         // The scale of a division in a view depends on a session setting.
         sources.use_session_settings(table.is_view);
@@ -133,6 +137,7 @@ pub(in crate::exec) async fn create_target(
         create = exact_ddl(sources, shard, name, &create).await?;
     }
     let change = match staged.effect {
+        StagedEffect::Changed if staged.triggered.is_some() => StagingMode::MarkedUpdate,
         StagedEffect::Changed => StagingMode::Update,
         StagedEffect::Added(_) => StagingMode::Insert,
     };

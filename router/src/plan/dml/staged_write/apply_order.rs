@@ -51,7 +51,7 @@ impl CascadeHandling {
 
 impl<'a> Planner<'a> {
     /// Determines the row order. For a DELETE, also sorts `targets` so that child tables come first.
-    pub(super) fn change_order(
+    pub(in crate::plan::dml) fn change_order(
         self,
         analysis: Option<&Analysis<'_>>,
         targets: &mut [Arc<Table>],
@@ -87,7 +87,7 @@ impl<'a> Planner<'a> {
     }
 
     /// True for a DELETE.
-    pub(super) fn deletes(self) -> bool {
+    pub(in crate::plan::dml) fn deletes(self) -> bool {
         let verb = self.tokens.get(verb_at(self.text, self.tokens));
         verb.is_some_and(|t| is_word(self.text, *t, b"DELETE"))
     }

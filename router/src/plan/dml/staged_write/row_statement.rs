@@ -19,6 +19,8 @@ pub struct RowStatement {
     pub condition: Option<String>,
     /// The complete statement for a single row, if it has a different form.
     pub for_one_row: Option<String>,
+    /// Only `for_one_row` is valid.
+    pub is_row_by_row: bool,
 }
 
 impl RowStatement {
@@ -34,6 +36,7 @@ impl RowStatement {
             width: columns.len(),
             condition: None,
             for_one_row: None,
+            is_row_by_row: false,
         }
     }
 
@@ -43,6 +46,24 @@ impl RowStatement {
         let sets = Vec::from_iter(columns.map(|c| format!("{c} = VALUES({c})")));
         let tail = format!(" ON DUPLICATE KEY UPDATE {}", sets.join(", "));
         Self::insert(staging, InsertVerb::Insert, tail.into_bytes())
+    }
+
+    /// Updates `columns` of one row, whose primary key follows their values.
+    pub fn update(staging: &StagingTable, columns: &[String]) -> Self {
+        let table = staging.table.name.quoted();
+        let sets =
+            Vec::from_iter(columns.iter().map(|c| format!("{} = ?", quote_name(c)))).join(", ");
+        Self {
+            head: Vec::new(),
+            tail: Vec::new(),
+            width: columns.len() + staging.target.primary.len(),
+            condition: None,
+            for_one_row: Some(format!(
+                "UPDATE {table} SET {sets} WHERE {}",
+                equals_key(staging)
+            )),
+            is_row_by_row: true,
+        }
     }
 
     /// Deletes rows by primary key. A key list is unordered, so pass `order` if the order matters.
@@ -70,6 +91,7 @@ impl RowStatement {
             width: primary.len(),
             condition,
             for_one_row,
+            is_row_by_row: false,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The staging table of a write's target, and the statements that determine how its rows changed.
 
 use super::apply_order::ChangeOrder;
+use super::triggered_update::MATCHED_COLUMN;
 use crate::plan::global_keys::GlobalKeys;
 use crate::plan::select::gather::NO_LIMIT;
 use crate::plan::select::gather::transfer_encoding::TransferEncoding;
@@ -29,7 +30,7 @@ pub struct StagingDefinition {
 }
 
 /// A target table and its staging table, which has the same name.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct StagingTable {
     /// The table on the shards.
     pub table: Arc<Table>,
@@ -37,9 +38,42 @@ pub struct StagingTable {
     pub target: StagingDefinition,
     /// Rows up to this number were fetched; later rows are new.
     pub copied: u64,
+    /// Set if only the new rows up to this number are written now.
+    pub last: Option<u64>,
+    /// The name of the staging table, which differs from the table's only for a duplicate.
+    pub name: TableName,
 }
 
 impl StagingTable {
+    /// Describes the staging table of `table` before its rows are counted.
+    pub fn new(table: Arc<Table>, target: StagingDefinition) -> Self {
+        Self {
+            name: table.name.clone(),
+            table,
+            target,
+            copied: 0,
+            last: None,
+        }
+    }
+
+    /// A query for the number of the last of the next `rows` new rows.
+    pub fn end_of_block(&self, rows: u64) -> String {
+        let table = self.name.quoted();
+        let row = quote_name(ROW_COLUMN);
+        let skipped = rows.saturating_sub(1);
+        format!(
+            "SELECT {row} FROM {table} WHERE {row} > {} ORDER BY {row} LIMIT {skipped}, 1",
+            self.copied
+        )
+    }
+
+    /// A query for `columns` of the rows that a [`super::TriggeredUpdate`] has matched.
+    pub fn matched_rows(&self, columns: &[String]) -> String {
+        let columns = TransferEncoding::of(&self.table).select_list("", columns);
+        let table = self.name.quoted();
+        format!("SELECT {columns} FROM {table} WHERE {MATCHED_COLUMN} {NO_LIMIT}")
+    }
+
     /// The temporary table that holds the before images.
     pub fn before(&self) -> TableName {
         // Use the table id: the table's name may leave no room for a prefix.
@@ -62,7 +96,7 @@ impl StagingTable {
                 columns.push(column);
             }
         }
-        let table = self.table.name.quoted();
+        let table = self.name.quoted();
         let columns = quote_names(columns);
         let row = quote_name(ROW_COLUMN);
         format!("(PRIMARY KEY ({row})) ENGINE=InnoDB SELECT {columns}, {row} FROM {table}")
@@ -70,7 +104,7 @@ impl StagingTable {
 
     /// A query for the last row number; 0 if the table is empty.
     pub fn last_row(&self) -> String {
-        let table = self.table.name.quoted();
+        let table = self.name.quoted();
         let row = quote_name(ROW_COLUMN);
         format!("SELECT COALESCE(MAX({row}), 0) FROM {table}")
     }
@@ -87,7 +121,7 @@ impl StagingTable {
             of("b."),
             of("a."),
             self.before().quoted(),
-            self.table.name.quoted(),
+            self.name.quoted(),
             sorted.join(", ")
         )
     }
@@ -111,7 +145,7 @@ impl StagingTable {
 
     /// Statements that, run in order, leave only the deleted rows in the staging table.
     pub fn retain_deleted_rows(&self) -> [String; 3] {
-        let table = self.table.name.quoted();
+        let table = self.name.quoted();
         let before = self.before().quoted();
         let columns = self.target.columns.iter().map(String::as_str);
         let row = quote_name(ROW_COLUMN);
@@ -125,9 +159,14 @@ impl StagingTable {
 
     /// The FROM and WHERE clauses that select the new rows.
     fn new_rows_source(&self) -> String {
-        let table = self.table.name.quoted();
+        let table = self.name.quoted();
         let row = quote_name(ROW_COLUMN);
-        format!("FROM {table} WHERE {row} > {}", self.copied)
+        let end = self.last.map(|last| format!(" AND {row} <= {last}"));
+        format!(
+            "FROM {table} WHERE {row} > {}{}",
+            self.copied,
+            end.unwrap_or_default()
+        )
     }
 
     /// A statement that deletes the new rows.
@@ -183,7 +222,7 @@ impl StagingTable {
              ON a.{row} = b.{row} WHERE b.{row} > {after} \
              AND (a.{row} IS NULL OR NOT (({old}) <=> ({new}))) ORDER BY b.{row} LIMIT {rows}",
             self.before().quoted(),
-            self.table.name.quoted(),
+            self.name.quoted(),
         )
     }
 
@@ -215,7 +254,7 @@ impl StagingTable {
         let name = self.target.auto_increment.as_ref()?;
         let first = generated.next()?;
         let step = generated.next().map_or(1, |second| second - first);
-        let table = self.table.name.quoted();
+        let table = self.name.quoted();
         let id = quote_name(name);
         let row = quote_name(ROW_COLUMN);
         // Self-assignment suppresses ON UPDATE CURRENT_TIMESTAMP.

@@ -20,7 +20,7 @@ impl Planner<'_> {
         source: Planner<'_>,
         staged: &StagedWrite,
     ) -> Result<(), WriteError> {
-        for table in &staged.targets {
+        for table in staged.targets.iter().filter(|_| staged.triggered.is_none()) {
             let mut triggers = table.definition.triggers.iter();
             if let Some(trigger) =
                 triggers.find(|t| !self.fires_identically(source, staged, table, t))

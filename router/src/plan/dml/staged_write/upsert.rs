@@ -4,7 +4,7 @@
 //! Unless the table has global indexes, those are the rows with the same sharding keys as the new ones.
 
 use super::apply_order::refers;
-use super::{ChangeOrder, StagedEffect, StagedWrite, check_generated};
+use super::{StagedEffect, StagedWrite, check_generated};
 use crate::Refusal;
 use crate::parse::value_source::ValueSource;
 use crate::plan::dml::insert::check_on_duplicate;
@@ -95,12 +95,8 @@ impl Planner<'_> {
             has_subquery && self.may_read(table) || table.indexed_keys().next().is_some();
         let keys = keys(insert, table, &columns).filter(|_| !needs_all);
         let staged = StagedWrite {
-            targets: vec![table.clone()],
-            effect: StagedEffect::Changed,
-            returning: false,
-            ignores: false,
-            order: ChangeOrder::default(),
             upsert: Some(Upsert(keys.unwrap_or_default())),
+            ..StagedWrite::plain(vec![table.clone()], StagedEffect::Changed)
         };
         self.check_reopen(Some(&table.name), why)?;
         let cross_shard = self.staged(self, Vec::new(), None, why.to_string(), staged)?;

@@ -6,6 +6,7 @@ mod cte;
 use crate::analyze::Analysis;
 use crate::analyze::block::BlockKind;
 use crate::analyze::context::PlanContext;
+use crate::analyze::dml::may_change;
 use crate::analyze::instance::TableInstance;
 use crate::parse::trailing_clauses;
 use catalog::TableName;
@@ -94,24 +95,21 @@ struct ReopenRewriter<'s, 'a> {
 
 impl ReopenRewriter<'_, '_> {
     fn rewrite(&self, added: Option<&TableName>) -> Result<Option<ReopenRewrite>, &'static str> {
-        let is_change = self.is_change();
         let mut is_open: Vec<bool> = self.tables.iter().map(|t| Some(t) == added).collect();
         let mut splices = Splices::default();
         let mut copies = Vec::new();
         let mut renamed = Vec::new();
-        // The target of an UPDATE or DELETE must keep its name, so the outermost block comes first.
-        let all = self.a.instances.iter();
-        let (outside, inside): (Vec<_>, Vec<_>) = all.partition(|i| i.block == 0);
-        for instance in outside.into_iter().chain(inside) {
+        // The target of an UPDATE or DELETE must keep its name, and a second target gets the first duplicate.
+        let mut instances = Vec::from_iter(&self.a.instances);
+        instances.sort_by_key(|instance| (!self.is_changed(instance), instance.block != 0));
+        for instance in instances {
             let Some(n) = self.number(instance) else {
                 continue;
             };
             if !std::mem::replace(&mut is_open[n], true) {
                 continue;
             }
-            if is_change && instance.block == 0 {
-                return Err("it joins a table with itself, and may modify that table");
-            }
+
             if copies.len() >= COPIES_MAX {
                 return Err("it has too many repeated table references");
             }
@@ -127,9 +125,10 @@ impl ReopenRewriter<'_, '_> {
         }))
     }
 
-    fn is_change(&self) -> bool {
-        let first = self.a.blocks.first().map(|b| b.kind);
-        matches!(first, Some(BlockKind::Update(_) | BlockKind::Delete(_)))
+    fn is_changed(&self, instance: &TableInstance) -> bool {
+        let block = &self.a.blocks[instance.block];
+        matches!(block.kind, BlockKind::Update(_) | BlockKind::Delete(_))
+            && may_change(block, instance)
     }
 
     /// The index of the instance's table in `tables`.
