@@ -71,10 +71,16 @@ change_stream() {
 # payments FLAVOR
 payments() { BIN=$target/debug SHARDS=2 benches/production_shape.sh "$1" tests/payments.py 24400 24401; }
 
+# large_transactions FLAVOR
+large_transactions() {
+  BIN=$target/debug SHARDS=2 benches/production_shape.sh "$1" tests/large_transactions.py 24400 24401
+}
+
 parts="\
 sql            SQL, protocol and administration, with all seeds and repetitions
 transactions   workloads under lost messages, kills and freezes, 4 rounds
 payments       payments under a row lock beside kills and failovers, on MariaDB and MySQL 8.4 (needs micromamba)
+batch          transactions of a million rows beside transfers, on MariaDB and MySQL 8.4 (needs micromamba)
 commit-steps   100 faults at each step of COMMIT, as a table
 tpcc           50 kills under TPC-C in each mode, network partitions, time to resolve
 reshard        resharding under unpaced load and 20 rounds of faults
@@ -90,7 +96,8 @@ backup         10 restores to random times in each mode and on MySQL 8.4; S3; ph
 simulation     commits, cutovers and failovers on model shards (10,000 seeds), and the metadata service
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
-gather         the corpora and the locking tests with forced gather, on MariaDB and MySQL 8.4 (needs micromamba)
+gather         corpora, random SQL and locking tests with forced gather, on MariaDB and MySQL 8.4 (needs micromamba)
+repartition    the same with forced repartition
 applications   Gitea, MediaWiki, Django, Spring Batch, Flowable, Keystone, dump and archive tools (needs micromamba)
 package        the Debian package, the RPM, the tarball, the image and the Compose file (needs micromamba, root)
 ansible        lint; --check, install, upgrade and scale-out on containers (needs micromamba, root)
@@ -107,6 +114,7 @@ soak_part() {
       run "$1" "$it" atomic:: ordinary_schemas:: \
         --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     payments) payments mariadb && payments mysql ;;
+    batch) large_transactions mariadb && large_transactions mysql ;;
     commit-steps) run "$1" "$it" atomic::steps --show-output ;;
     tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.
@@ -147,12 +155,12 @@ soak_part() {
         SHARDWRIGHT_COMPARE=$shards SHARDWRIGHT_BENCHMARKS=$target/benchmarks \
           run "compare-$shards" "--test it" schemas:: --show-output || return
       done ;;
-    gather) (
-      # A gather is never pipelined, so repeating each read would show nothing new.
+    gather | repartition) (
+      # These are never pipelined, so repeating each read would show nothing new.
       unset SHARDWRIGHT_SOAK
-      export SHARDWRIGHT_FORCE_GATHER=1
-      run "$1" "--test it" $(grep '^[a-z]' tests/forced_gather.txt) &&
-        THREADS=1 on_mysql 8.4 mysql::corpora mysql::locks ) ;;
+      export SHARDWRIGHT_FORCE_PLAN=$1 SHARDWRIGHT_RANDOM_SEEDS=1..4 SHARDWRIGHT_RANDOM_STATEMENTS=2000
+      run "$1" "--test it" $(grep '^[a-z]' tests/forced_plan.txt) &&
+        THREADS=1 on_mysql 8.4 mysql::corpora mysql::locks mysql::mysql_join_operators ) ;;
     applications)
       make install-application-tools && tests/applications/install.sh "$target/applications" || return
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 || return

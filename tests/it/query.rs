@@ -20,6 +20,7 @@ pub mod pushdown;
 pub mod random;
 pub mod reference_tables;
 pub mod reference_write_order;
+mod repartition;
 pub mod schemas;
 pub mod staged_subqueries;
 pub mod staged_writes;

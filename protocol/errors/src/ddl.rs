@@ -161,8 +161,8 @@ area! {
         "ALTER TABLE {table}: a table comment cannot change the sharding rule; create a new table and copy \
          the rows";
 
-    /// These clauses move rows between tables inside one server. Rows stay on their shards, so both tables must
-    /// be placed alike.
+    /// These clauses move rows between tables inside one server. Rows stay on their shards, so both tables
+    /// must be placed alike.
     ExchangePartition { table: String } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "ALTER TABLE {table}: CONVERT PARTITION is not supported, and EXCHANGE PARTITION requires two \
          tables with the same sharding rule or on the same shard; copy the rows instead";

@@ -39,8 +39,8 @@ area! {
         "This statement would copy more than {max} {what} between shards (pool.{setting}); add the sharding \
          key or more selective conditions, or raise the limit";
 
-    /// A repartition fills temporary tables on all shards. Their size is limited, so that one statement cannot
-    /// fill a server's disk.
+    /// A repartition fills temporary tables on all shards. Their size is limited, so that one statement
+    /// cannot fill a server's disk.
     RepartitionLimit { max: u64, shard: String } = ER_CAPACITY_EXCEEDED, Unsupported, No:
         "This statement would put more than {max} bytes into temporary tables on shard {shard} \
          (pool.repartition_bytes_max); add more selective conditions, or raise the user's limit with \

@@ -23,7 +23,10 @@ impl<'a> Builder<'a> {
         content: Option<TokenRange>,
     ) -> Vec<(TableInstanceId, &'a TableFactor)> {
         let outer = std::mem::take(&mut self.derived);
-        let ranges = self.ranges(content, list.len());
+        let ranges = match list {
+            [_] => vec![content],
+            _ => self.ranges(content, list.len()),
+        };
         for (item, tokens) in list.iter().zip(ranges) {
             let item = self.list_item(item, tokens);
             self.out.blocks[block].from.push(item);

@@ -130,7 +130,7 @@ pub struct GatherRoute {
     pub tie_breakers: Option<TieBreakers>,
     /// Set if the first rows of the join's leading table may suffice.
     pub leading: Option<LeadingRoute>,
-    /// Set if the rows are distributed over several shards, of which `gather_shard` is the first.
+    /// Set if the rows are repartitioned among shards, of which `gather_shard` is the first.
     pub partitioning: Option<Partitioning>,
 }
 

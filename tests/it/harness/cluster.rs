@@ -257,16 +257,21 @@ pub async fn try_connect(
     open_session(opts).await
 }
 
-/// Returns true if the environment makes every session on a proxy use the general fallback plan.
+/// Returns the value of `shardwright_query_plan` with which the environment makes every session begin.
+fn forced_plan() -> Option<String> {
+    std::env::var("SHARDWRIGHT_FORCE_PLAN").ok()
+}
+
+/// Returns true if sessions on a proxy copy rows into temporary tables where they would not need to.
 pub fn is_gather_forced() -> bool {
-    std::env::var_os("SHARDWRIGHT_FORCE_GATHER").is_some()
+    forced_plan().is_some()
 }
 
 /// Connects to a server, or to a proxy with the plan that the environment selects.
 pub async fn open_session(options: OptsBuilder) -> Result<Conn, mysql_async::Error> {
     const UNKNOWN_VARIABLE: u16 = 1193;
-    if is_gather_forced() {
-        let statements = vec!["SET shardwright_query_plan = 'gather'"];
+    if let Some(plan) = forced_plan() {
+        let statements = vec![format!("SET shardwright_query_plan = '{plan}'")];
         match Conn::new(options.clone().init(statements)).await {
             // Only a proxy has the variable.
             Err(mysql_async::Error::Server(e)) if e.code == UNKNOWN_VARIABLE => {}

@@ -253,8 +253,8 @@ const READ_RUNS: [usize; 2] = [5, 5];
 
 /// A connection to the proxy and one to a plain server.
 pub struct Pair {
-    ours: Conn,
-    theirs: Conn,
+    pub ours: Conn,
+    pub theirs: Conn,
     /// Ignore the order of rows for statements without ORDER BY.
     any_order: bool,
     /// Executions of each read, as text and prepared. A read counts as [`READ_RUNS`] comparisons in every
@@ -486,6 +486,13 @@ async fn ignored_and_adjusted_rows_agree() {
         assert_eq!(ours, see(&mut p.theirs, sql, true, values(), false).await);
     }
     p.check(30);
+}
+
+#[tokio::test]
+async fn batch_jobs_agree() {
+    let mut p = Pair::new("batch_jobs").await;
+    p.file("batch_jobs").await;
+    p.check(40);
 }
 
 #[tokio::test]

@@ -345,6 +345,10 @@ async fn definition_lookups_are_limited_to_four_per_worker_and_shard() {
     let mut tasks = Vec::new();
     for _ in 0..7 {
         let mut c = client().await;
+        // Otherwise the statements would first wait for row estimates.
+        c.query_drop("SET shardwright_query_plan = gather")
+            .await
+            .unwrap();
         tasks.push(tokio::spawn(async move { error_of(&mut c, sql).await }));
     }
     let mut most = 0;

@@ -540,7 +540,7 @@ pub async fn compare_writes_with_input(seed: u64, ours: Conn, theirs: Conn) {
     for _ in 0..statements() / 5 {
         let sql = grammar.write_with_input();
         let prepared = grammar.rng.chance(40);
-        for plan in ["auto", "gather"] {
+        for plan in ["auto", "gather", "repartition"] {
             let choice = format!("SET shardwright_query_plan = '{plan}'");
             test.ours.query_drop(choice).await.unwrap();
             test.both("BEGIN").await;

@@ -263,8 +263,8 @@ impl UndoConnection {
     }
 }
 
-/// Makes provisional commits final, and deletes the first batch of their undo log from each table. Returns the
-/// tables that may have more. Safe to interrupt at any point: the sweep finds what is left.
+/// Makes provisional commits final, and deletes the first batch of their undo log from each table. Returns
+/// the tables that may have more. Safe to interrupt at any point: the sweep finds what is left.
 pub async fn purge_undo_log<'t>(
     conn: &mut ServerConn,
     gids: &[[u8; 16]],

@@ -152,7 +152,8 @@ impl Attempts {
         attempt
     }
 
-    /// Returns the repartition that replaces `operator`, or else `operator` unless it is known to be too large.
+    /// Returns the repartition that replaces `operator`, or else `operator` unless it is known to be too
+    /// large.
     async fn spread_if_large(
         &mut self,
         session: &mut Session,
@@ -258,7 +259,17 @@ async fn gather_slot(session: &Session, operator: &Operator) -> Result<Slot, Exe
 
 /// Returns true for the error of a repartition that a gather may not have.
 fn needs_gather(error: &ExecError) -> bool {
-    matches!(error, ExecError::Error(e) if matches!(e.cause(), Cause::Read(ReadError::RepartitionKey { .. } | ReadError::GatherLimit { .. } | ReadError::GatherBinlogFormat { .. })))
+    let ExecError::Error(e) = error else {
+        return false;
+    };
+    matches!(
+        e.cause(),
+        Cause::Read(
+            ReadError::RepartitionKey { .. }
+                | ReadError::GatherLimit { .. }
+                | ReadError::GatherBinlogFormat { .. }
+        )
+    )
 }
 
 fn is_gather_forbidden(error: &ExecError) -> bool {

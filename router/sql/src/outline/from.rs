@@ -1,6 +1,7 @@
 //! Locates the tables and join conditions of a FROM clause.
 
 use super::{Outline, TokenRange};
+use crate::Op;
 
 /// The top-level parts of one item in a FROM list. Only the AST tells which condition belongs to which
 /// tables: `a JOIN b JOIN c ON x ON y` joins b and c first.
@@ -31,7 +32,8 @@ impl Outline<'_> {
         let mut start = item.start;
         let mut part = JoinPart::Table;
         for at in self.top_level(item) {
-            let is_join = self.is_word(at, &["JOIN", "STRAIGHT_JOIN"]);
+            // The table list of an UPDATE is one item.
+            let is_join = self.is_word(at, &["JOIN", "STRAIGHT_JOIN"]) || self.is_op(at, Op::Comma);
             let is_on = self.is_word(at, &["ON"]);
             if !is_join && !is_on && !self.is_word(at, &["USING"]) {
                 continue;

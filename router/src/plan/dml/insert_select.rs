@@ -19,7 +19,8 @@ pub struct InsertInput {
     pub(crate) order: String,
     /// The target columns, in the order of the query's values.
     pub(crate) columns: Vec<Column>,
-    /// The query needs no temporary tables. If it does, it is an input only when it is too large for a gather.
+    /// The query needs no temporary tables. If it does, it is an input only when it is too large for a
+    /// gather.
     pub(crate) streams: bool,
 }
 

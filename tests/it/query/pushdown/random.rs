@@ -180,9 +180,11 @@ const AGGREGATES: [&str; 9] = [
     "MAX(x.k) DIV 2",
 ];
 /// Session states that lead to different operators, each with the statement that ends it.
-const PLANS: [(&str, &str); 4] = [
+const PLANS: [(&str, &str); 6] = [
     ("SET shardwright_query_plan = 'auto'", ""),
     ("SET shardwright_query_plan = 'gather'", ""),
+    ("SET shardwright_query_plan = 'repartition'", ""),
+    ("BEGIN", "ROLLBACK"),
     ("SET shardwright_query_plan = 'broadcast'", ""),
     ("BEGIN", "ROLLBACK"),
 ];
@@ -392,6 +394,7 @@ async fn every_plan_agrees_with_one_server_and_with_a_gather() {
         "broadcast join",
         "partial aggregation",
         "subqueries first",
+        "repartition",
         "gather",
     ] {
         let count = kinds.iter().filter(|k| *k == kind).count();

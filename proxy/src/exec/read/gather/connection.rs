@@ -328,8 +328,8 @@ impl GatherConn {
         Some((table.create.clone()?, table.columns.clone()))
     }
 
-    /// Rewrites a statement so that it can run on the temporary tables. Returns `None` if no rewrite is needed.
-    /// `added` is the target of an INSERT.
+    /// Rewrites a statement so that it can run on the temporary tables. Returns `None` if no rewrite is
+    /// needed. `added` is the target of an INSERT.
     pub(in crate::exec) async fn adapt(
         &mut self,
         worker: &Worker,

@@ -46,7 +46,8 @@ impl Planner<'_> {
         let [first_row, second_row] =
             [first, second].map(|instance| quote_qualified(&instance.label, ROW_COLUMN));
         let mut overlap = SqlTemplate::default()
-            .text("SELECT 1 FROM (SELECT 0 AS __shardwright_side UNION ALL SELECT 1) AS __shardwright_sides, ")
+            .text("SELECT 1 FROM (SELECT 0 AS __shardwright_side UNION ALL SELECT 1) ")
+            .text("AS __shardwright_sides, ")
             .excerpt(clauses.items?.content);
         if let Some(conditions) = clauses.conditions {
             overlap = overlap.text(" ").excerpt(conditions.whole);
