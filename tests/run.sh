@@ -97,7 +97,7 @@ simulation     commits, cutovers and failovers on model shards (10,000 seeds), a
 postgres       all corpora, random statements and commit faults on PostgreSQL shards (needs micromamba)
 compare        whole schemas, JOB and TPC-DS on 1, 2, 4 and 7 shards beside one server
 gather         corpora, random SQL and locking tests with forced gather, on MariaDB and MySQL 8.4 (needs micromamba)
-repartition    the same with forced repartition
+repartition    corpora and random SQL with forced repartition, on MariaDB and MySQL 8.4 (needs micromamba)
 applications   Gitea, MediaWiki, Django, Spring Batch, Flowable, Keystone, dump and archive tools (needs micromamba)
 package        the Debian package, the RPM, the tarball, the image and the Compose file (needs micromamba, root)
 ansible        lint; --check, install, upgrade and scale-out on containers (needs micromamba, root)
@@ -159,8 +159,10 @@ soak_part() {
       # These are never pipelined, so repeating each read would show nothing new.
       unset SHARDWRIGHT_SOAK
       export SHARDWRIGHT_FORCE_PLAN=$1 SHARDWRIGHT_RANDOM_SEEDS=1..4 SHARDWRIGHT_RANDOM_STATEMENTS=2000
-      run "$1" "--test it" $(grep '^[a-z]' tests/forced_plan.txt) &&
-        THREADS=1 on_mysql 8.4 mysql::corpora mysql::locks mysql::mysql_join_operators ) ;;
+      # A repartition locks all rows that it reads, and is meant for statements that need most of them.
+      [ "$1" != gather ] || local locking=locking:: mysql_locking=mysql::locks
+      run "$1" "--test it" ${locking:-} $(grep '^[a-z]' tests/forced_plan.txt) &&
+        THREADS=1 on_mysql 8.4 ${mysql_locking:-} mysql::corpora mysql::mysql_join_operators ) ;;
     applications)
       make install-application-tools && tests/applications/install.sh "$target/applications" || return
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 || return

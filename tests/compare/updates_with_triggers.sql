@@ -23,11 +23,11 @@ UPDATE t SET v = 0 WHERE v < 0 ORDER BY k LIMIT 2
 UPDATE t SET at = '2026-03-04 05:06:07', v = v + 1 ORDER BY -id, k LIMIT 4
 -- Each row is updated once, however many rows it joins with
 UPDATE t JOIN o ON o.g = t.k SET t.v = t.v + 10
-refused: UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
+UPDATE t JOIN o ON o.g = t.k SET t.v = o.w
 UPDATE o, t AS `x y` SET `x y`.v = `x y`.v + 1, at = NOW() WHERE o.g = `x y`.k AND w = 10
 UPDATE o LEFT JOIN t ON t.k = o.g SET v = v + 1
 UPDATE t SET v = 101, k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
-refused: UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
+UPDATE t SET v = (SELECT SUM(w) FROM o), k = k WHERE k IN (SELECT g FROM o WHERE w > 20)
 -- Other keys are updated in place
 UPDATE t SET id = id + 1 ORDER BY id DESC, k LIMIT 3
 error 1062: UPDATE t SET name = 'b' ORDER BY k, id LIMIT 1
@@ -67,7 +67,7 @@ SELECT * FROM log ORDER BY k, n
 -- An unsharded table, and a table with triggers for other events
 CREATE TRIGGER keeps BEFORE UPDATE ON s FOR EACH ROW SET NEW.was = OLD.y
 UPDATE s JOIN o ON o.id = s.id SET y = y + 1
-refused: UPDATE s JOIN o ON o.id = s.id SET y = g
+UPDATE s JOIN o ON o.id = s.id SET y = g
 CREATE TRIGGER never BEFORE INSERT ON o FOR EACH ROW SIGNAL SQLSTATE '45000'
 UPDATE o SET w = w + 1 ORDER BY w DESC LIMIT 2
 SELECT * FROM s ORDER BY id

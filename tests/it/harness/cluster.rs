@@ -258,13 +258,13 @@ pub async fn try_connect(
 }
 
 /// Returns the value of `shardwright_query_plan` with which the environment makes every session begin.
-fn forced_plan() -> Option<String> {
+pub fn forced_plan() -> Option<String> {
     std::env::var("SHARDWRIGHT_FORCE_PLAN").ok()
 }
 
-/// Returns true if sessions on a proxy copy rows into temporary tables where they would not need to.
+/// Returns true if the environment makes every session on a proxy use the general fallback plan.
 pub fn is_gather_forced() -> bool {
-    forced_plan().is_some()
+    forced_plan().is_some_and(|plan| plan == "gather")
 }
 
 /// Connects to a server, or to a proxy with the plan that the environment selects.

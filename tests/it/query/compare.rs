@@ -302,6 +302,7 @@ impl Pair {
         let sql = &line.sql;
         let any_order = self.any_order;
         let is_compensating = self.checker.has(Condition::Compensating);
+        let has_other_plans = is_compensating || self.checker.has(Condition::Repartition);
         let agree = |ours: &Seen, theirs: &Seen| match theirs {
             // A syntax error found by the tokenizer has its own message.
             Seen::Error(1064, ..) => ours.error() == Some(1064),
@@ -319,7 +320,7 @@ impl Pair {
             // Column flags depend on whether a derived table is materialized. They also depend on the join
             // order, which a server chooses by row counts, and temporary tables have fewer rows.
             // Undo logs make a corpus slow enough for InnoDB to update those counts on one side first.
-            _ if is_compensating || sql.contains("FROM (SELECT") || sql.contains("any plan") => {
+            _ if has_other_plans || sql.contains("FROM (SELECT") || sql.contains("any plan") => {
                 ours.without_keys() == theirs.without_keys()
             }
             _ => ours == theirs,

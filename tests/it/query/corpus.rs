@@ -21,6 +21,7 @@ pub enum Condition {
     Postgres,
     Compensating,
     Gather,
+    Repartition,
     Text,
     Prepared,
     Shards(usize),
@@ -36,6 +37,7 @@ impl Condition {
             "postgres" => Condition::Postgres,
             "compensating" => Condition::Compensating,
             "gather" => Condition::Gather,
+            "repartition" => Condition::Repartition,
             "text" => Condition::Text,
             "prepared" => Condition::Prepared,
             _ => match word.strip_suffix("-shards") {

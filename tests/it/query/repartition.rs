@@ -10,10 +10,11 @@ use mysql_async::{Conn, Row};
 /// Each table has more rows than a gather may copy.
 const GATHER_ROWS_MAX: &str = "300";
 const SCHEMA: &str = "
-    CREATE TABLE account (id INT PRIMARY KEY, branch INT, name VARCHAR(9), balance DECIMAL(12,2)) \
-        COMMENT 'shard by hash(id)'
+    CREATE TABLE account (id INT PRIMARY KEY, branch INT, name VARCHAR(9), balance DECIMAL(12,2), \
+        KEY (name)) COMMENT 'shard by hash(id)'
     CREATE TABLE entry (id BIGINT AUTO_INCREMENT PRIMARY KEY, account INT NOT NULL, peer BIGINT UNSIGNED, \
-        name CHAR(12), day DATE, amount DECIMAL(8,2)) COMMENT 'shard by hash(account)'
+        name CHAR(12), day DATE, amount DECIMAL(8,2), KEY (peer), KEY (name)) \
+        COMMENT 'shard by hash(account)'
     CREATE TABLE inflow (account INT PRIMARY KEY, total DECIMAL(12,2)) COMMENT 'shard by hash(account)'
     INSERT INTO account SELECT seq, seq % 7, CONCAT(ELT(seq % 3 + 1, 'a', 'A', 'ä'), seq % 200, \
         IF(seq % 2, ' ', '')), 100 FROM seq_1_to_1000

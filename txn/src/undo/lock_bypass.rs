@@ -20,6 +20,8 @@ use std::fmt::{Display, Formatter};
 const BUCKETS: u8 = 101;
 /// Length of the secret in hexadecimal digits.
 const SECRET_DIGITS: usize = 32;
+/// Follows the secret in the comment of a lock table that has a range of keys for each bucket.
+const TABLE_RANGES: &str = " by table";
 /// How long a participant waits for a check before it takes the checking proxy for frozen.
 const CHECK_MS_MAX: u32 = 50;
 
@@ -67,24 +69,37 @@ pub(super) fn bucket(table: &TableName) -> u8 {
 }
 
 /// The names of a server's bypass locks. Clients can take named locks too, so the names contain a secret,
-/// which is the lock table's comment.
+/// which is in the lock table's comment.
 #[derive(Debug)]
 pub(super) struct LockBypass {
     secret: String,
+    /// The lock keys of rows begin with their table's bucket. An older lock table keeps its layout, because
+    /// transactions in doubt may have records in it.
+    pub(super) has_table_ranges: bool,
 }
 
 impl LockBypass {
-    /// Returns `None` if the system's random generator fails.
-    pub(super) fn new_secret() -> Option<String> {
-        Some(format!("{:016x}{:016x}", random()?, random()?))
+    /// Returns the comment of a new lock table, or `None` if the system's random generator fails.
+    pub(super) fn new_comment() -> Option<String> {
+        Some(format!(
+            "{:016x}{:016x}{TABLE_RANGES}",
+            random()?,
+            random()?
+        ))
     }
 
     /// Returns `None` if the server has no lock table.
     pub(super) async fn read(conn: &mut ServerConn) -> Result<Option<LockBypass>, ShardError> {
-        let secret = system_table_comment(conn, LOCK_TABLE).await?;
+        let Some(comment) = system_table_comment(conn, LOCK_TABLE).await? else {
+            return Ok(None);
+        };
+        let secret = comment.trim_end_matches(TABLE_RANGES);
         let is_valid =
-            |s: &String| s.len() == SECRET_DIGITS && s.bytes().all(|b| b.is_ascii_hexdigit());
-        Ok(secret.filter(is_valid).map(|secret| LockBypass { secret }))
+            secret.len() == SECRET_DIGITS && secret.bytes().all(|b| b.is_ascii_hexdigit());
+        Ok(is_valid.then(|| LockBypass {
+            secret: secret.to_string(),
+            has_table_ranges: comment.ends_with(TABLE_RANGES),
+        }))
     }
 
     fn granted_lock(&self, class: LockClass) -> String {

@@ -6,9 +6,10 @@
 //! lock, because anything else that a trigger can read either comes from a snapshot or blocks somebody.
 
 use super::bulk_insert::MAY_BULK;
-use super::lock_bypass::{LockBypass, LockKind};
+use super::lock_bypass::{self, LockBypass, LockKind};
 use super::lock_records::{COMMITTED, UNDONE, signal_name};
 use super::name::{self, DEFINER, GID, LOCK_TABLE, NEW_PARENT, SCHEMA};
+use catalog::TableName;
 use errors::number::{ER_DUP_ENTRY, ER_TOO_LONG_IDENT, ER_UNKNOWN_SYSTEM_VARIABLE};
 use errors::{ClientError, TransactionError};
 use shard::{ServerConn, ShardError};
@@ -17,10 +18,10 @@ use sql::literal::quote_string;
 /// How long a writer waits for a transaction's signal, polling every millisecond. It holds the InnoDB row
 /// lock meanwhile, so this is much shorter than an ordinary lock wait.
 const WAIT_MS: u32 = 1_000;
-/// Number of evenly spaced sentinel rows, which belong to no transaction, among the lock keys of rows and
-/// again among those of foreign keys. A failed statement can leave an InnoDB gap lock where its lock record
-/// or fence was; sentinels keep the gaps narrow.
-const SENTINELS: u16 = 2_048;
+/// Number of evenly spaced sentinel rows, which belong to no transaction, among the lock keys of each bucket
+/// and among those of foreign keys. A failed statement can leave an InnoDB gap lock where its lock record or
+/// fence was; sentinels keep the gaps narrow.
+const SENTINELS: u16 = 1_024;
 /// The first byte of the lock keys of foreign keys, which keeps their gap locks away from most other keys.
 pub(super) const FOREIGN_KEY_RANGE: &str = "ff";
 /// There is only one procedure. Under LOCK TABLES, MariaDB may refuse to write a table (1442) that another
@@ -85,8 +86,14 @@ async fn missing_procedure(
 /// The probe is an INSERT, because a plain read would see an old snapshot and a locking read would lock a
 /// gap. ON DUPLICATE KEY UPDATE would weaken the locks of a writer that uses it too.
 fn lock_rows(bypass: &LockBypass) -> String {
-    let this = "LEFT(input, 16)";
     let kind = "ASCII(SUBSTRING(input, 17))";
+    // A large transaction leaves gap locks all over the range of its keys, so each bucket has its own.
+    let this = if bypass.has_table_ranges {
+        let is_row = format!("{kind} <= {}", LockKind::Released as u8);
+        format!("LEFT(IF({is_row}, CONCAT(RIGHT(input, 1), input), input), 16)")
+    } else {
+        "LEFT(input, 16)".to_string()
+    };
     let bucket = "ASCII(RIGHT(input, 1))";
     let wait = wait_for_signal("holder");
     let end_bypass = wait_while(
@@ -151,12 +158,7 @@ pub(super) async fn installed(conn: &mut ServerConn) -> Result<Option<LockBypass
 
 /// Creates the definer of the triggers, the lock table, and finally the procedure.
 pub(super) async fn install(conn: &mut ServerConn) -> Result<LockBypass, ShardError> {
-    let secret = LockBypass::new_secret().ok_or_else(|| conn.broken("no random numbers"))?;
-    let step = u16::MAX / SENTINELS + 1;
-    let sentinels = Vec::from_iter(
-        (0..SENTINELS)
-            .map(|n| format!("(x'{0:04x}'), (x'{FOREIGN_KEY_RANGE}{0:04x}01')", n * step)),
-    );
+    let comment = LockBypass::new_comment().ok_or_else(|| conn.broken("no random numbers"))?;
     let statements = [
         format!("CREATE USER IF NOT EXISTS {DEFINER} ACCOUNT LOCK"),
         format!("GRANT SELECT, TRIGGER, CONNECTION ADMIN ON *.* TO {DEFINER}"),
@@ -164,12 +166,9 @@ pub(super) async fn install(conn: &mut ServerConn) -> Result<LockBypass, ShardEr
         format!(
             "CREATE TABLE IF NOT EXISTS {LOCK_TABLE} (mark BINARY(16) NOT NULL PRIMARY KEY, \
              gid BINARY(16) NULL, bucket TINYINT UNSIGNED NULL, kinds TINYINT UNSIGNED NULL, KEY gid (gid)) \
-             ENGINE=InnoDB STATS_AUTO_RECALC=0 COMMENT='{secret}'"
+             ENGINE=InnoDB STATS_AUTO_RECALC=0 COMMENT='{comment}'"
         ),
-        format!(
-            "INSERT IGNORE INTO {LOCK_TABLE} (mark) VALUES {}",
-            sentinels.join(", ")
-        ),
+        insert_sentinels(FOREIGN_KEY_RANGE),
     ];
     for sql in statements {
         conn.run_write(&sql).await?;
@@ -180,6 +179,39 @@ pub(super) async fn install(conn: &mut ServerConn) -> Result<LockBypass, ShardEr
         conn.run_write(&sql).await?;
     }
     Ok(bypass)
+}
+
+/// The statement that divides the lock keys whose first byte is `range`, in hexadecimal. The last sentinel
+/// ends the range.
+fn insert_sentinels(range: &str) -> String {
+    let step = u16::MAX / SENTINELS + 1;
+    let rows =
+        String::from_iter((0..SENTINELS).map(|n| format!("(x'{range}{:04x}01'), ", n * step)));
+    format!(
+        "INSERT IGNORE INTO {LOCK_TABLE} (mark) VALUES (x'{range}'), {rows}({})",
+        last_sentinel(range)
+    )
+}
+
+fn last_sentinel(range: &str) -> String {
+    format!("x'{range:f<32}'")
+}
+
+/// Gives the bucket of `table` its sentinels, unless it has them.
+pub(super) async fn prepare_range(
+    conn: &mut ServerConn,
+    bypass: &LockBypass,
+    table: &TableName,
+) -> Result<(), ShardError> {
+    let range = format!("{:02x}", lock_bypass::bucket(table));
+    let find = format!(
+        "SELECT 1 FROM {LOCK_TABLE} WHERE mark = {}",
+        last_sentinel(&range)
+    );
+    if bypass.has_table_ranges && conn.rows_of(&find).await?.is_empty() {
+        conn.run_write(&insert_sentinels(&range)).await?;
+    }
+    Ok(())
 }
 
 /// SQL that waits until another transaction in the expression `holder` has committed, or fails.

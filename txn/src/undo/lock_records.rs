@@ -113,10 +113,13 @@ async fn remove_new_parents(conn: &mut ServerConn, gids: &[[u8; 16]]) -> Result<
 /// Deletes abandoned lock records, whose transactions can no longer be undone. Returns true if there were
 /// any.
 pub async fn sweep(conn: &mut ServerConn) -> Result<bool, ShardError> {
-    // Lock records commit together with the provisional record; uncommitted ones are not visible.
+    // Lock records commit together with the provisional record; uncommitted ones are not visible. Whoever
+    // signals a commit is still purging it.
     let sql = format!(
-        "SELECT DISTINCT HEX(g.gid) FROM {LOCK_TABLE} AS g LEFT JOIN {PROVISIONAL} AS p ON p.gid = g.gid \
-         WHERE g.gid IS NOT NULL AND p.gid IS NULL LIMIT {SWEPT_MAX}"
+        "SELECT HEX(g.gid) FROM (SELECT DISTINCT gid FROM {LOCK_TABLE} WHERE gid IS NOT NULL) AS g \
+         LEFT JOIN {PROVISIONAL} AS p ON p.gid = g.gid WHERE p.gid IS NULL AND IS_FREE_LOCK({}) \
+         LIMIT {SWEPT_MAX}",
+        signal_name(COMMITTED, "g.gid")
     );
     let abandoned = transactions(conn, &sql).await?;
     for gids in abandoned.chunks(SWEEP_BATCH_SIZE) {

@@ -24,6 +24,8 @@ use tokio::sync::Notify;
 /// Minimum interval between signal statements on a shard, so that under load one statement covers many
 /// transactions.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(1);
+/// Maximum interval between them while a signal is raised.
+const SIGNAL_KEEPALIVE: Duration = Duration::from_secs(2);
 /// Interval between purges of lock records and undo log entries.
 const PURGE_INTERVAL: Duration = Duration::from_millis(100);
 /// Under steady load, a purge covers this many intervals, unless a job may be waiting for it.
@@ -271,7 +273,7 @@ impl<'a> Purger<'a> {
         cached: &mut Option<ServerConn>,
         work: impl AsyncFnOnce(&mut ServerConn) -> Result<T, ShardError>,
     ) -> Option<T> {
-        let conn = match cached.take().filter(|conn| !conn.dirty && !conn.is_stale()) {
+        let conn = match cached.take().filter(is_reusable) {
             Some(conn) => Ok(conn),
             None => connect(&(self.login)()?).await,
         };
@@ -287,19 +289,31 @@ impl<'a> Purger<'a> {
 
     async fn signal_loop(&self) {
         let mut conn = None;
+        let mut raised = BTreeSet::new();
         loop {
-            self.queue.has_work.notified().await;
+            // The signals last only as long as the connection, which the server closes when it is idle.
+            tokio::select! {
+                () = self.queue.has_work.notified() => {}
+                () = tokio::time::sleep(SIGNAL_KEEPALIVE), if !raised.is_empty() => {}
+            }
             let batch = std::mem::take(&mut *locked(&self.queue.unsignalled));
-            let releasable = self.releasable.take();
-            let raise = &batch.gids[..];
-            let release = &releasable[..];
-            let signal = async |conn: &mut ServerConn| {
-                lock_records::signal_outcome(conn, lock_records::COMMITTED, raise, release).await
+            let release = self.releasable.take();
+            raised.extend(&batch.gids);
+            for gid in &release {
+                raised.remove(gid);
+            }
+            let update = async |conn: &mut ServerConn| {
+                lock_records::signal_outcome(conn, lock_records::COMMITTED, &batch.gids, &release)
+                    .await
             };
-            // Retry once: the server may have just closed the idle connection.
-            if self.with_conn(&mut conn, signal).await.is_none() {
+            let is_connected = conn.as_ref().is_some_and(is_reusable);
+            if !is_connected || self.with_conn(&mut conn, update).await.is_none() {
                 conn = None;
-                self.with_conn(&mut conn, signal).await;
+                let all = Vec::from_iter(raised.iter().copied());
+                let raise_all = async |conn: &mut ServerConn| {
+                    lock_records::signal_outcome(conn, lock_records::COMMITTED, &all, &[]).await
+                };
+                self.with_conn(&mut conn, raise_all).await;
             }
             self.record_signalled(batch);
             tokio::time::sleep(SIGNAL_INTERVAL).await;
@@ -365,6 +379,10 @@ impl<'a> Purger<'a> {
             self.queue.has_work.notify_one();
         }
     }
+}
+
+fn is_reusable(conn: &ServerConn) -> bool {
+    !conn.dirty && !conn.is_stale()
 }
 
 /// Deletes the undo log of the transactions in `batch`, and the lock records of those `with_locks`. Returns

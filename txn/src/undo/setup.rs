@@ -234,6 +234,7 @@ async fn create(
         trigger_guard::guard_all(conn, table).await?;
     }
     if found.log != LogTable::Fits {
+        lock_procedure::prepare_range(conn, &bypass, table).await?;
         conn.run_write(&found.undo.create()).await?;
     }
     for trigger in found.missing() {

@@ -50,6 +50,10 @@ pub(crate) async fn instead_of(
         Operator::InsertSelect(insert) => &insert.stage.gather,
         _ => return Ok(None),
     };
+    // A repartition would copy, and perhaps lock, all rows.
+    if gather.stops_early() && size == GatherSize::Unknown {
+        return Ok(None);
+    }
     let worker = session.worker.clone();
     let gather_rows_max = worker.shared.pool.gather_rows_max.get();
     let large_rows = LARGE_ROWS.min(gather_rows_max.div_ceil(2));

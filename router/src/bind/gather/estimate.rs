@@ -95,13 +95,16 @@ pub(crate) enum Conditions {
 const FEW_ROWS: u64 = 100;
 
 impl GatherRoute {
+    /// True if a LIMIT ends the copying of some table, so that its size tells nothing about the gather's.
+    pub fn stops_early(&self) -> bool {
+        self.leading.is_some() || self.reads().any(|read| read.fetch.first.is_some())
+    }
+
     /// The rows that the gather copies even if its conditions turn out to be selective.
     pub fn fewest_rows(&self, estimates: &[RowEstimate], keys_max: u64) -> u64 {
-        let has_lookups =
-            self.leading.is_some() || self.reads().any(|read| !read.fetch.links.is_empty());
+        let has_lookups = self.reads().any(|read| !read.fetch.links.is_empty());
         let optimistic = |estimate: &RowEstimate| {
-            let is_guess =
-                has_lookups && (estimate.rows < estimate.total || self.leading.is_some());
+            let is_guess = has_lookups && estimate.rows < estimate.total;
             let rows = if is_guess {
                 estimate.rows.min(FEW_ROWS)
             } else {

@@ -1,7 +1,7 @@
 //! Runs a statement on the proxy and on the reference server, and checks both responses against its marks.
 
 use super::{Claim, Condition, Corpus, Line};
-use crate::harness::cluster::{connect, effective_mode, is_gather_forced, plain, shared};
+use crate::harness::cluster::{connect, effective_mode, forced_plan, plain, shared};
 use crate::postgres::{NOT_ON_POSTGRES, ON_PG1};
 use crate::query::compare::{Pair, Seen, see};
 use mysql_async::{Conn, Params};
@@ -46,7 +46,7 @@ impl Checker {
                 conditions.push(Condition::Compensating);
             }
         }
-        conditions.extend(is_gather_forced().then_some(Condition::Gather));
+        conditions.extend(forced_plan().as_deref().map(Condition::parse));
         Checker {
             conditions,
             was_refused: false,

@@ -80,7 +80,6 @@ async fn gather_with_a_partition_clause_is_refused() {
     run(&mut c, &[create]).await;
     for sql in [
         "SELECT 1 FROM p PARTITION (p0) a JOIN p b ON b.id = a.v",
-        "DELETE FROM p PARTITION (p0) ORDER BY id LIMIT 1",
         "UPDATE p PARTITION (p0) SET id = id + 1",
         "INSERT INTO p PARTITION (p0) SELECT id + 2, v FROM p",
         "REPLACE INTO p PARTITION (p0) SELECT id + 1, v FROM p PARTITION (p0)",
