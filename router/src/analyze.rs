@@ -65,6 +65,7 @@ use errors::{Obstacle, ReadError};
 use sql::lexer::Token;
 use sql::outline::Outline;
 use sql::parse::{ParseHazard, Parsed};
+use sqlparser::ast::OnInsert;
 use sqlparser::ast::{
     Distinct, Expr, GroupByExpr, SetExpr, Statement, TableObject, visit_expressions,
     visit_relations,
@@ -273,9 +274,35 @@ impl<'a> Builder<'a> {
                     let tokens = self.locate_inserted(q);
                     self.query(q, block::QueryPosition::Statement, None, tokens);
                 }
+                self.accept_calls_on_duplicate(i.on.as_ref());
             }
             _ => self.unsupported("this kind of statement"),
         }
+    }
+
+    /// Counts the calls of ON DUPLICATE KEY UPDATE as seen if they depend only on the duplicate and the new
+    /// row.
+    fn accept_calls_on_duplicate(&mut self, clause: Option<&OnInsert>) {
+        let Some(OnInsert::DuplicateKeyUpdate(assignments)) = clause else {
+            return;
+        };
+        // The analysis does not enter the clause's subqueries either.
+        let is_subquery = |expr: &Expr| match expr {
+            Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => {
+                ControlFlow::Break(())
+            }
+            _ => ControlFlow::Continue(()),
+        };
+        if visit_expressions(assignments, is_subquery).is_break() {
+            return;
+        }
+        let _ = visit_expressions(assignments, |expr| {
+            if let Expr::Function(function) = expr {
+                let call = Call::of(function, self.ctx, self.tokens, None);
+                self.functions_seen += usize::from(call.is_row_function_of_upsert());
+            }
+            ControlFlow::<()>::Continue(())
+        });
     }
 
     /// Verifies that the analysis visited every table reference and function call of the AST.

@@ -46,8 +46,8 @@ area! {
          (pool.repartition_bytes_max); add more selective conditions, or raise the user's limit with \
          shardctl user set --repartition-bytes-max";
 
-    /// A repartition cannot tell which other values equal this one, such as a zero date. The statement is
-    /// gathered instead, so clients do not get this error.
+    /// A repartition cannot determine which other values equal this one, such as a zero date. The statement
+    /// is gathered instead, so clients do not get this error.
     RepartitionKey { table: String, why: &'static str } = ER_NOT_SUPPORTED_YET, Unsupported, No:
         "The rows of {table} cannot be repartitioned because of a value: {why}; exclude its rows";
 

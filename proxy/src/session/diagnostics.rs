@@ -112,13 +112,15 @@ impl Diagnostics {
         self.unfetched = self.unfetched.saturating_add(other.unfetched);
     }
 
+    /// The number of warnings about deprecated syntax.
+    pub(crate) fn deprecations(&self) -> usize {
+        self.conditions.iter().filter(|c| is_deprecation(c)).count()
+    }
+
     /// Like [`Self::add`], but omits the warnings about deprecated syntax that every part of a write repeats,
     /// and subtracts them from the counts in the write's `total`.
     pub(crate) fn add_write_part(&mut self, mut part: Diagnostics, total: &mut OkPacket) {
-        let is_repeated = |c: &mut Condition| {
-            DEPRECATED_SYNTAX.contains(&c.1.parse::<u16>().unwrap_or(0))
-                && self.conditions.contains(c)
-        };
+        let is_repeated = |c: &mut Condition| is_deprecation(c) && self.conditions.contains(c);
         let repeated = part.conditions.extract_if(.., is_repeated).count();
         let counted = format!(" {}", total.warnings);
         total.warnings = total.warnings.saturating_sub(repeated as u16);
@@ -172,4 +174,8 @@ pub(crate) async fn with_warnings(
         _ => fetch(conn).await?,
     };
     Ok((ok, warnings))
+}
+
+fn is_deprecation(condition: &Condition) -> bool {
+    DEPRECATED_SYNTAX.contains(&condition.1.parse::<u16>().unwrap_or(0))
 }

@@ -117,6 +117,12 @@ impl Call {
         !self.is_seeded() && self.function.is_some_and(|f| !differs(f))
     }
 
+    /// True for VALUES(), and for a built-in scalar function of its arguments alone.
+    pub(super) fn is_row_function_of_upsert(&self) -> bool {
+        self.name.eq_ignore_ascii_case("VALUES")
+            || self.function == Some(functions::BuiltIn::scalar())
+    }
+
     /// True for RAND with a seed, which yields a sequence that continues from row to row.
     pub(crate) fn is_seeded(&self) -> bool {
         self.has_arguments && self.name.trim_matches('`').eq_ignore_ascii_case("RAND")

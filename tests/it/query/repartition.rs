@@ -30,6 +30,7 @@ const READS: &str = "
     SELECT COUNT(*) FROM entry x JOIN entry y ON x.peer = y.peer
     SELECT COUNT(*) FROM (SELECT name FROM entry GROUP BY name HAVING COUNT(*) > 4) d
     SELECT COUNT(DISTINCT peer) FROM entry
+    SELECT COUNT(*) FROM entry e JOIN account a ON a.name = e.name WHERE a.branch > 0
     SELECT MAX(n), SUM(n * amount) FROM (SELECT amount, RANK() OVER (PARTITION BY day ORDER BY amount) n \
         FROM entry) r";
 
@@ -37,6 +38,8 @@ const WRITES: &str = "
     INSERT INTO inflow SELECT peer, SUM(amount) FROM entry WHERE peer IS NOT NULL GROUP BY peer
     error 1062: same code: INSERT INTO inflow SELECT peer + 1099, SUM(amount) FROM entry WHERE peer >= 0 \
         GROUP BY peer
+    INSERT INTO inflow SELECT peer, SUM(amount) FROM entry WHERE peer > 9 GROUP BY peer \
+        ON DUPLICATE KEY UPDATE total = IFNULL(total, 0) + VALUES(total)
     UPDATE account a JOIN (SELECT peer, SUM(amount) s FROM entry GROUP BY 1) e ON e.peer = a.id \
         SET a.balance = a.balance + e.s
     DELETE e FROM entry e LEFT JOIN account a ON a.id = e.peer WHERE a.id IS NULL

@@ -78,7 +78,6 @@ pub(crate) async fn instead_of(
     let facts = RepartitionFacts {
         rows_of: &|table| estimate_of(gather, &estimates, table),
         key_of: |definition, columns| schema::key::sharding_key(definition, columns).ok(),
-        gather_rows_max,
         is_required: size == GatherSize::TooLarge || rows > gather_rows_max,
     };
     let ctx = session.client.plan_context(&worker, run.catalog);

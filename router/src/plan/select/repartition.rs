@@ -29,6 +29,9 @@ const HASHED_GROUP: GroupId = GroupId(u64::MAX);
 /// The duplicates of temporary tables have ids from here on, which no catalog reaches.
 const FIRST_DUPLICATE_ID: u64 = 1 << 61;
 
+/// How many times more rows than a gather a repartition may copy, if it has a choice.
+const COPIES_PER_ROW_MAX: u64 = 3;
+
 /// Which shards get the rows of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RowDistribution {
@@ -56,8 +59,7 @@ pub struct RepartitionFacts<'a> {
     pub rows_of: &'a dyn Fn(&TableName) -> u64,
     /// The types of these columns as a sharding key; `None` unless equal values are certain to meet.
     pub key_of: fn(&TableDefinition, &[String]) -> Option<Vec<KeyColumn>>,
-    /// The limit of a gather, which also applies to a replicated table.
-    pub gather_rows_max: u64,
+
     /// A gather would exceed its limit.
     pub is_required: bool,
 }
@@ -138,21 +140,21 @@ impl Partitioning {
             .then_some(local)
     }
 
-    /// The cost of copying the rows of `tables`, in halves of a moved row; `None` if one that is too large
-    /// would be replicated.
+    /// The cost of copying the rows of `tables`, in halves of a moved row; `None` if a gather is possible and
+    /// far cheaper.
     fn cost(&self, tables: &[&Arc<Table>], facts: RepartitionFacts<'_>) -> Option<u64> {
         let mut total = 0u64;
+        let mut gathered = 0u64;
         for table in tables {
-            let rows = (facts.rows_of)(&table.name).max(1);
-            let weight = match self.of(&table.name) {
-                RowDistribution::Local => 1,
-                RowDistribution::Moved(_) => 2,
-                RowDistribution::Replicated if rows > facts.gather_rows_max => return None,
-                RowDistribution::Replicated => 2 * self.shards.len() as u64,
-            };
-            total = total.saturating_add(rows.saturating_mul(weight));
+            let moved = (facts.rows_of)(&table.name).max(1).saturating_mul(2);
+            total = total.saturating_add(match self.of(&table.name) {
+                RowDistribution::Local => moved / 2,
+                RowDistribution::Moved(_) => moved,
+                RowDistribution::Replicated => moved.saturating_mul(self.shards.len() as u64),
+            });
+            gathered = gathered.saturating_add(moved);
         }
-        Some(total)
+        (facts.is_required || total / COPIES_PER_ROW_MAX <= gathered).then_some(total)
     }
 
     /// True if the shards have the rows of all `tables` already.

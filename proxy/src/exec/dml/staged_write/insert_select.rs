@@ -94,9 +94,9 @@ async fn write(
         _ => &[stage.gather.gather_shard],
     };
     let mut gathers = GatherConn::open_all(session, shards, run.plan.flags).await?;
-    let mut spool = create_staging(session, &mut gathers, stage, run).await?;
-    let mut stream = None;
     let mut response = WriteResponse::default();
+    let mut spool = create_staging(session, &mut gathers, stage, run, &mut response).await?;
+    let mut stream = None;
     let mut has_written = false;
     let is_pending = |stream: &InputStream| stream.rows.end().is_none();
     let batches = async {
@@ -222,12 +222,13 @@ fn can_write_while_reading(source: ShardId, staging: &StagingTable, run: Run<'_>
 }
 
 /// Creates the staging table on each connection, and has a server check the whole statement by running it on
-/// empty tables.
+/// empty tables. Its warnings about deprecated syntax, such as VALUES() on MySQL, begin the `response`.
 async fn create_staging(
     session: &mut Session,
     gathers: &mut [GatherConn],
     stage: &StageRoute,
     run: Run<'_>,
+    response: &mut WriteResponse,
 ) -> Result<Vec<StagingTable>, NoResult> {
     let gather = &mut gathers[0];
     let writes = reads_as_writer(session, &stage.gather, &stage.staged);
@@ -243,14 +244,26 @@ async fn create_staging(
         .await?
         .concat();
     let staging = spool.first_mut().ok_or(NEEDS_GATHER)?;
-    let checked = run_statement(session, &mut gathers[..1], run)
+    let mut checked = run_statement(session, &mut gathers[..1], run)
         .await
         .pop()
         .ok_or(NEEDS_GATHER)?;
     let gather = &mut gathers[0];
+
+    let is_clean = checked
+        .as_ref()
+        .is_ok_and(|(ok, diagnostics)| usize::from(ok.warnings) == diagnostics.deprecations());
+    if let Ok((ok, diagnostics)) = &mut checked
+        && ok.warnings > 0
+    {
+        response.ok.warnings = ok.warnings;
+        response.ok.info =
+            format!("Records: 0  Duplicates: 0  Warnings: {}", ok.warnings).into_bytes();
+        response.diagnostics = std::mem::take(diagnostics);
+    }
     match checked {
         // An aggregate yields one row, which must not be written.
-        Ok((ok, _)) if ok.warnings == 0 && ok.affected_rows > 0 => {
+        Ok((ok, _)) if is_clean && ok.affected_rows > 0 => {
             gather
                 .conn()?
                 .plan_session(&copy_settings(&session.worker), None);
@@ -261,7 +274,7 @@ async fn create_staging(
                 .number()
                 .ok_or(INEXACT)?;
         }
-        Ok((ok, _)) if ok.warnings == 0 => {}
+        Ok(_) if is_clean => {}
         // An aggregate of no rows may raise this error.
         Err(ExecError::Server(err)) if err.code == ER_BAD_NULL_ERROR => {}
         Ok(_) | Err(ExecError::Server(_)) => return Err(INEXACT),

@@ -144,10 +144,7 @@ impl<'a> Partitioner<'a> {
         let row = rows.row();
         let targets = match self.distribution {
             RowDistribution::Local => self.position_of(source)?,
-            RowDistribution::Replicated => {
-                self.budget.spend(row.len())?;
-                0..self.shards.len()
-            }
+            RowDistribution::Replicated => 0..self.shards.len(),
             RowDistribution::Moved(sharding) => match self
                 .waiting
                 .is_empty()

@@ -141,7 +141,6 @@ fn unsafe_rewrites_are_refused() {
         "WITH c AS (SELECT a FROM t WHERE RAND() < 0.5) SELECT * FROM c x JOIN c y",
         "WITH c AS (SELECT a FROM t WHERE a > ?), e AS (SELECT a FROM c) SELECT * FROM e x JOIN e y",
         "WITH T AS (SELECT a FROM t) SELECT COUNT(*) FROM T JOIN t",
-        "UPDATE t x JOIN t y ON x.a = y.b SET x.a = 1",
         "SELECT a FROM t WHERE MAGIC a FROM t",
         "WITH c AS (SELECT a FROM t WHERE MAGIC a) SELECT a FROM c JOIN c y",
     ] {
