@@ -31,12 +31,12 @@ const READS: &str = "
     SELECT COUNT(*) FROM (SELECT name FROM entry GROUP BY name HAVING COUNT(*) > 4) d
     SELECT COUNT(DISTINCT peer) FROM entry
     SELECT COUNT(*) FROM entry e JOIN account a ON a.name = e.name WHERE a.branch > 0
-    SELECT MAX(n), SUM(n * amount) FROM (SELECT amount, RANK() OVER (PARTITION BY day ORDER BY amount) n \
-        FROM entry) r";
+    SELECT COUNT(*), SUM(amount) FROM (SELECT amount, RANK() OVER (PARTITION BY day ORDER BY amount) n \
+        FROM entry) r WHERE n <= 3";
 
 const WRITES: &str = "
     INSERT INTO inflow SELECT peer, SUM(amount) FROM entry WHERE peer IS NOT NULL GROUP BY peer
-    error 1062: same code: INSERT INTO inflow SELECT peer + 1099, SUM(amount) FROM entry WHERE peer >= 0 \
+    error 1062: same code: INSERT INTO inflow SELECT peer + 1000, SUM(amount) FROM entry WHERE peer >= 0 \
         GROUP BY peer
     INSERT INTO inflow SELECT peer, SUM(amount) FROM entry WHERE peer > 9 GROUP BY peer \
         ON DUPLICATE KEY UPDATE total = IFNULL(total, 0) + VALUES(total)
@@ -110,8 +110,8 @@ async fn kill_frees_everything(cluster: &Cluster, root: &mut Conn) {
         let mut c = connect(cluster.port).await;
         let id: Option<u64> = c.query_first("SELECT CONNECTION_ID()").await.unwrap();
         c.query_drop(begin).await.unwrap();
-        let sql = "SELECT MAX(SHA2(REPEAT(n + id, 3000000), 512)) \
-            FROM (SELECT id, RANK() OVER (PARTITION BY day ORDER BY amount) n FROM large.entry) r";
+        let sql = "SELECT COUNT(*) FROM (SELECT id, RANK() OVER (PARTITION BY day ORDER BY amount) n \
+            FROM large.entry) r WHERE SHA2(REPEAT(n + id, 3000000), 512) = ''";
         let running = tokio::spawn(async move { (error_of(&mut c, sql).await.0, c) });
         wait_for_statements(&mut shard, "SHA2", 1).await;
         let kill = format!("KILL QUERY {}", id.unwrap());

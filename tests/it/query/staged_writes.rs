@@ -83,7 +83,10 @@ async fn unsupported_staged_writes_are_refused_before_any_change() {
     )
     .await;
     for (sql, part) in [
-        ("DELETE FROM nokey ORDER BY id LIMIT 1", "no primary key"),
+        (
+            "DELETE nokey FROM nokey JOIN s ON s.id = nokey.v",
+            "no primary key",
+        ),
         ("UPDATE s SET id = id + 100", "foreign key"),
         (
             "UPDATE noted JOIN s USING (id) SET noted.v = 1, s.v = 1",

@@ -175,8 +175,11 @@ async fn writers_wait_until_coordinator_commits() {
         });
         assert_eq!((b.affected_rows(), b.get_warnings()), (1, 0));
     }
-    let sentinels = format!("SELECT COUNT(*) FROM {LOCK_TABLE}");
-    wait_for(&mut second, &sentinels, 4096).await;
+    // Only sentinels remain, which have no hash in their middle.
+    let others = format!(
+        "SELECT COUNT(*) FROM {LOCK_TABLE} WHERE HEX(MID(mark, 5, 4)) NOT IN ('00000000', 'FFFFFFFF')"
+    );
+    wait_for(&mut second, &others, 0).await;
 }
 
 /// No statement waits for a lock here, and each transaction uses both tables on its first attempt.
