@@ -9,7 +9,7 @@ error 1062: INSERT INTO a VALUES (3, 'IDA', NULL, DEFAULT)
 UPDATE a SET deleted_at = '2026-01-01' WHERE id = 1
 INSERT INTO a (id, mail, deleted_at) VALUES (4, 'ida', NULL), (5, 'ida', '2026-01-02')
 error 1062: UPDATE a SET deleted_at = NULL WHERE id = 1
-refused on mysql: error 1062: UPDATE a x JOIN a y ON y.id = x.id + 3 SET x.deleted_at = y.deleted_at WHERE x.id = 1
+error 1062: UPDATE a x JOIN a y ON y.id = x.id + 3 SET x.deleted_at = y.deleted_at WHERE x.id = 1
 error 1062: INSERT INTO a (id, mail) VALUES (1, 'other') ON DUPLICATE KEY UPDATE deleted_at = NULL
 SELECT id FROM a WHERE mail = 'ida' AND live = 1 FOR UPDATE
 INSERT IGNORE INTO a (id, mail) VALUES (3, 'ida'), (6, 'bo'), (7, 'cy')

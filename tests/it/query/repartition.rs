@@ -31,8 +31,8 @@ const READS: &str = "
     SELECT COUNT(*) FROM (SELECT name FROM entry GROUP BY name HAVING COUNT(*) > 4) d
     SELECT COUNT(DISTINCT peer) FROM entry
     SELECT COUNT(*) FROM entry e JOIN account a ON a.name = e.name WHERE a.branch > 0
-    SELECT COUNT(*), SUM(amount) FROM (SELECT amount, RANK() OVER (PARTITION BY day ORDER BY amount) n \
-        FROM entry) r WHERE n <= 3";
+    SELECT amount FROM (SELECT amount, RANK() OVER (PARTITION BY day ORDER BY amount) n FROM entry) r \
+        WHERE n <= 3 ORDER BY amount";
 
 const WRITES: &str = "
     INSERT INTO inflow SELECT peer, SUM(amount) FROM entry WHERE peer IS NOT NULL GROUP BY peer
