@@ -386,7 +386,9 @@ async fn gather_ends_when_a_shard_freezes_midway() {
     let mut healthy = env.client().await;
     let create = "CREATE TABLE e (id INT PRIMARY KEY, v ENUM('?', 'a')) SHARD BY SINGLE ON s2";
     let mut writer = env.client().await;
-    run(&mut writer, &[create, "BEGIN", "UPDATE t SET v = -7"]).await;
+    // Otherwise the statement would first wait for row estimates, on another connection.
+    let plan = "SET shardwright_query_plan = gather";
+    run(&mut writer, &[create, plan, "BEGIN", "UPDATE t SET v = -7"]).await;
     let kill = format!("KILL QUERY {}", writer.id());
     let mut shard = connect(servers_of(&env.cluster, 2)[1].port).await;
     // A locking read runs on the transaction's own connections, whichever plan is chosen.

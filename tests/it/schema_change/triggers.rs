@@ -171,7 +171,7 @@ async fn trigger_may_only_access_rows_on_its_own_shard() {
 }
 
 #[tokio::test]
-async fn update_is_refused_only_if_it_must_be_staged() {
+async fn update_is_refused_only_if_it_moves_rows() {
     let (mut c, _db) = database().await;
     let setup = [
         "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
@@ -180,11 +180,17 @@ async fn update_is_refused_only_if_it_must_be_staged() {
         "CREATE TRIGGER grows BEFORE UPDATE ON t FOR EACH ROW SET NEW.v = 1000",
     ];
     run(&mut c, &setup).await;
-    let (code, text) = error_of(&mut c, "UPDATE t SET v = (SELECT COUNT(*) FROM o)").await;
-    assert!(code == 1235 && text.contains("has triggers"), "{text}");
+    let (code, text) = error_of(&mut c, "UPDATE t SET id = (SELECT COUNT(*) FROM o)").await;
+    assert!(code == 1235 && text.contains("trigger"), "{text}");
     assert_eq!(c.query_first("SELECT v FROM t").await.unwrap(), Some(1));
-    run(&mut c, &["UPDATE t SET v = 2 ORDER BY id LIMIT 1"]).await;
-    assert_eq!(c.query_first("SELECT v FROM t").await.unwrap(), Some(1000));
+    for sql in [
+        "UPDATE t SET v = 2 ORDER BY id LIMIT 1",
+        "UPDATE t SET v = (SELECT COUNT(*) FROM o)",
+    ] {
+        run(&mut c, &["BEGIN", sql]).await;
+        assert_eq!(c.query_first("SELECT v FROM t").await.unwrap(), Some(1000));
+        run(&mut c, &["ROLLBACK"]).await;
+    }
 }
 
 #[tokio::test]
