@@ -158,11 +158,15 @@ soak_part() {
     gather | repartition) (
       # These are never pipelined, so repeating each read would show nothing new.
       unset SHARDWRIGHT_SOAK
-      export SHARDWRIGHT_FORCE_PLAN=$1 SHARDWRIGHT_RANDOM_SEEDS=1..4 SHARDWRIGHT_RANDOM_STATEMENTS=2000
+      export SHARDWRIGHT_FORCE_PLAN=$1
+      [ "$1" = gather ] || export SHARDWRIGHT_RANDOM_SEEDS=1..4 SHARDWRIGHT_RANDOM_STATEMENTS=2000
       # A repartition locks all rows that it reads, and is meant for statements that need most of them.
       [ "$1" != gather ] || local locking=locking:: mysql_locking=mysql::locks
       run "$1" "--test it" ${locking:-} $(grep '^[a-z]' tests/forced_plan.txt) &&
-        THREADS=1 on_mysql 8.4 ${mysql_locking:-} mysql::corpora mysql::mysql_join_operators ) ;;
+        THREADS=1 on_mysql 8.4 ${mysql_locking:-} mysql::corpora || exit
+      # Its random statements run under every plan anyway.
+      unset SHARDWRIGHT_FORCE_PLAN
+      [ "$1" = gather ] || on_mysql 8.4 mysql::mysql_join_operators ) ;;
     applications)
       make install-application-tools && tests/applications/install.sh "$target/applications" || return
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 || return
