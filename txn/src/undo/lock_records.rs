@@ -113,8 +113,8 @@ async fn remove_new_parents(conn: &mut ServerConn, gids: &[[u8; 16]]) -> Result<
 /// Deletes abandoned lock records, whose transactions can no longer be undone. Returns true if there were
 /// any.
 pub async fn sweep(conn: &mut ServerConn) -> Result<bool, ShardError> {
-    // Lock records commit together with the provisional record; uncommitted ones are not visible. Whoever
-    // signals a commit is still purging it.
+    // Lock records commit together with the provisional record; uncommitted ones are not visible. A proxy
+    // that signals a commit is still purging it.
     let sql = format!(
         "SELECT HEX(g.gid) FROM (SELECT DISTINCT gid FROM {LOCK_TABLE} WHERE gid IS NOT NULL) AS g \
          LEFT JOIN {PROVISIONAL} AS p ON p.gid = g.gid WHERE p.gid IS NULL AND IS_FREE_LOCK({}) \
