@@ -303,8 +303,7 @@ impl<'r> Cutover<'r> {
         }
         Err(ReshardError::new(format!(
             "the cutover would take longer than statements may be buffered: it spent {} ms renaming the \
-             serving \
-             tables; {}",
+             serving tables; {}",
             away.as_millis(),
             pause_advice(self.servers.job, away * 4)
         )))

@@ -11,8 +11,11 @@ const RENAMES_MS_MIN: u32 = 6;
 const FOREIGN_KEYS_MS: u32 = 100;
 
 /// Returns a limit for the pause, in milliseconds, that leaves room for renaming this many tables.
+///
+/// A busy server renames at half its speed, and reverting the renames takes longer than finishing them. So
+/// the limit is generous.
 pub fn pause_for_renames_ms(tables: usize) -> u32 {
-    2 * RENAMES_MS * tables as u32
+    4 * RENAMES_MS * tables as u32
 }
 
 fn foreign_keys_ms(plan: &CopyPlan) -> u32 {
