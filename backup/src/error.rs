@@ -1,8 +1,8 @@
 //! The errors of backup and restore.
 
 use crate::manifest::StoredFile;
-use ha::server::InstanceError;
-use ha::snapshot::SnapshotError;
+use dump::SnapshotError;
+use instance::InstanceError;
 use meta_client::MetaError;
 use shard::ShardError;
 

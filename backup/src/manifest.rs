@@ -69,7 +69,7 @@ pub struct ReplicaSupplement {
     pub copy_bytes: u64,
 }
 
-/// The files of a logical copy, in the three parts of a [dump](ha::snapshot).
+/// The files of a logical copy, in the three parts of a [dump](dump).
 pub(crate) struct DumpParts<'b> {
     pub head: &'b [StoredFile],
     pub rows: &'b [StoredFile],

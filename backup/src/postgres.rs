@@ -2,7 +2,7 @@
 
 use crate::error::{BackupError, refused};
 use catalog::{Capability, Catalog, Shard};
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use postgres_shard::dump::PostgresDatabase;
 
 /// Refuses restore points between full backups if a shard has no binlog: they would leave it out.

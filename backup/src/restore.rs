@@ -30,7 +30,7 @@ use catalog::backup::BackupMethod;
 use catalog::{Capability, ShardId, State};
 use chrono::{DateTime, NaiveDateTime};
 use futures_util::future::{join_all, try_join_all};
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use loader::ShardLoad;
 use postgres_target::PostgresTarget;
 use serde::Serialize;

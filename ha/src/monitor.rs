@@ -10,9 +10,9 @@ mod link;
 mod shard_monitor;
 mod verification_schedule;
 
-use crate::server::LoginSource;
 use crate::topology::{ShardReport, Topology};
 use catalog::{Shard, ShardId};
+use instance::LoginSource;
 use meta_client::MetaService;
 use peers::Peers;
 use shard::ShardDirectory;

@@ -13,7 +13,7 @@ mod stored_dump;
 
 pub use stored_dump::{DumpFiles, DumpStatement, StoredDump, StoredDumpFinder};
 
-use crate::server::{InstanceConn, LoginSource};
+use crate::server::ReplicationConn;
 use crate::topology::Topology;
 use attempt::{Attempt, ProgressCell};
 use bulk::ClusterShards;
@@ -21,6 +21,7 @@ use catalog::replication::ProvisioningJob;
 use catalog::{Catalog, Change, Command, Instance, JobLease, JobState};
 use donor::{Donor, DonorFailures};
 use futures_util::future::LocalBoxFuture;
+use instance::{InstanceConn, LoginSource};
 use jobs::{JobError, JobHandler};
 use meta_client::MetaService;
 use shard::ShardDirectory;
@@ -146,10 +147,10 @@ impl ProvisionHandler {
     async fn copy(
         &self,
         attempt: &Attempt<'_>,
-        mut server: InstanceConn,
+        mut server: ReplicationConn,
         donor: Donor<'_>,
         history: &AttemptHistory,
-    ) -> Result<InstanceConn, JobError> {
+    ) -> Result<ReplicationConn, JobError> {
         let instance = donor.replica().unwrap_or(attempt.shard.primary());
         if let Donor::Backup(dump) = donor {
             stored_dump::load(attempt, &mut server, *dump).await?;

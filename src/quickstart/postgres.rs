@@ -64,9 +64,9 @@ pub(super) fn account(dir: &Path) -> Option<PostgresConfig> {
 }
 
 /// Like [`account`], with the password.
-pub(super) fn login(dir: &Path) -> Result<ha::InstanceLogin> {
+pub(super) fn login(dir: &Path) -> Result<instance::InstanceLogin> {
     let password = token::read(&dir.join(PASSWORD_FILE))?;
-    Ok(ha::InstanceLogin {
+    Ok(instance::InstanceLogin {
         user: OWNER.to_string(),
         password,
         tls_ca: None,

@@ -67,7 +67,7 @@ pub(super) async fn run(
         print_line,
     )?;
     let mut targets = RestoreServers {
-        login: ha::InstanceLogin {
+        login: instance::InstanceLogin {
             user: "root".to_string(),
             ..Default::default()
         },

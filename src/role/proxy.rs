@@ -403,7 +403,7 @@ impl ReshardStarter for SqlReshardStarter {
 
 /// Builds the cluster handle that admin commands use.
 fn cluster(
-    logins: ha::LoginSource,
+    logins: instance::LoginSource,
     postgres: Option<control::PostgresConfig>,
     proxy: &Arc<Shared>,
     backup_config: BackupConfig,

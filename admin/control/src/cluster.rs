@@ -44,7 +44,7 @@ pub struct Cluster {
     /// The observed state of the shards' replicas.
     pub topology: Arc<ha::Topology>,
     /// The management accounts for the shards' instances.
-    pub logins: ha::LoginSource,
+    pub logins: instance::LoginSource,
     /// The management account on PostgreSQL shards.
     pub postgres: Option<crate::PostgresConfig>,
     /// RPC client for all proxies.

@@ -150,12 +150,12 @@ pub fn instance_logins(
     new_shards: Option<&ShardConfig>,
     postgres: Option<&PostgresConfig>,
     meta: Arc<dyn meta_client::MetaService>,
-) -> ha::LoginSource {
+) -> instance::LoginSource {
     let login = |config: &ShardConfig| {
         let login = config.privileged_login(Timeouts::default());
         login
-            .map_err(|e| ha::NoInstanceLogin::Unusable(e.to_string()))
-            .map(|login| ha::InstanceLogin {
+            .map_err(|e| instance::NoInstanceLogin::Unusable(e.to_string()))
+            .map(|login| instance::InstanceLogin {
                 user: login.user.to_string(),
                 password: login.password.to_string(),
                 tls_ca: config.tls_ca.clone(),
@@ -165,7 +165,7 @@ pub fn instance_logins(
         .iter()
         .map(|a| (a.name.clone(), login(a)))
         .collect();
-    let missing = || Err(ha::NoInstanceLogin::NotConfigured);
+    let missing = || Err(instance::NoInstanceLogin::NotConfigured);
     let default = new_shards.map_or_else(missing, login);
     let postgres = postgres.map_or_else(missing, |config| login(&config.account()));
     Arc::new(move |shard| {

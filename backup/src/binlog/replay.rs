@@ -339,7 +339,7 @@ impl Replay {
         if is_account_statement(text) {
             // The other accounts belong to the source's proxies and administrators. Repeating the changes
             // that the base copy has is harmless, and it has read the accounts before its position.
-            if !ha::snapshot::is_definer(&String::from_utf8_lossy(text)) {
+            if !dump::is_definer(&String::from_utf8_lossy(text)) {
                 return Ok(());
             }
             self.treatment = Treatment::Apply;

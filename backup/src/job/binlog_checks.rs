@@ -1,7 +1,7 @@
 //! Checks that a server's binlog can be replayed.
 
 use crate::error::{BackupError, refused};
-use ha::server::InstanceConn;
+use instance::InstanceConn;
 
 /// Variables, with the value that they need on a server that has them.
 const REQUIRED: [(&str, &str); 6] = [

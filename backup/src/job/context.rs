@@ -4,7 +4,7 @@ use crate::error::{BackupError, failed};
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
 use catalog::{Catalog, Change, Instance, JobLease, Shard};
-use ha::server::InstanceConn;
+use instance::InstanceConn;
 use meta_client::{MetaError, MetaService};
 use serde::Deserialize;
 use shard::{Login, ShardDirectory};
@@ -35,7 +35,7 @@ pub struct BackupContext {
     /// The channel to all proxies.
     pub peers: peers::Peers,
     /// The management accounts.
-    pub logins: ha::LoginSource,
+    pub logins: instance::LoginSource,
     /// The state of the replicas.
     pub topology: Arc<ha::Topology>,
     /// The settings of cuts.

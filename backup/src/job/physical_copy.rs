@@ -4,7 +4,7 @@ use super::context::JobContext;
 use super::manifest_writer::ChunkWriter;
 use crate::error::{BackupError, failed, refused};
 use catalog::{Instance, Shard};
-use ha::server::InstanceConn;
+use instance::InstanceConn;
 use shard::GtidSet;
 use std::process::Stdio;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use crate::repository::Repository;
 use crate::restore_points::ShardChain;
 use errors::number::ER_LOCK_WAIT_TIMEOUT;
 use futures_util::StreamExt;
-use ha::server::{InstanceConn, InstanceError};
+use instance::{InstanceConn, InstanceError};
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
 use supervisor::Backoff;

@@ -7,7 +7,7 @@ use super::journal::{self, EntryKind};
 use super::target::value;
 use crate::error::{BackupError, failed};
 use crate::manifest::LargeTable;
-use ha::server::InstanceConn;
+use instance::InstanceConn;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use schema::show_create::{table_body, without_auto_increment_counter};

@@ -10,13 +10,13 @@ use crate::error::{BackupError, failed, malformed};
 use crate::manifest::StoredFile;
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
+use dump::{ACCOUNT_OBJECT, WRITER_SETTINGS, is_definer};
 use errors::number::{
     ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_NO_SUCH_USER, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID,
 };
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
-use ha::server::{InstanceConn, InstanceError};
-use ha::snapshot::{ACCOUNT_OBJECT, WRITER_SETTINGS, is_definer};
+use instance::{InstanceConn, InstanceError};
 use mysql_async::prelude::Queryable;
 use std::cell::RefCell;
 use std::collections::BTreeMap;

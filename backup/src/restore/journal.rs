@@ -4,7 +4,7 @@
 
 use crate::error::BackupError;
 use errors::number::ER_DUP_ENTRY;
-use ha::server::{InstanceConn, InstanceError};
+use instance::{InstanceConn, InstanceError};
 use mysql_async::prelude::Queryable;
 use sql::literal::quote_string;
 use std::collections::BTreeMap;

@@ -6,8 +6,8 @@ use crate::binlog::replay::is_account_statement;
 use crate::error::{BackupError, failed, refused};
 use crate::manifest::RestorePoint;
 use catalog::{Capability, Shard, State};
-use ha::InstanceLogin;
-use ha::server::InstanceConn;
+use ha::server::ReplicationConn;
+use instance::InstanceLogin;
 use shard::{ConnClass, GtidSet, Login, ResumePoint, ServerConn};
 use std::rc::Rc;
 use wire::binlog::transactions::{EventReader, Meaning};
@@ -31,7 +31,7 @@ pub(super) async fn recover(
         }
         let (host, port) = shard.primary().address();
         let checked = async {
-            let mut conn = connect(login, host, port).await?;
+            let mut conn = ReplicationConn::new(connect(login, host, port).await?).await?;
             check_primary(&mut conn, &state.catalog.cluster).await?;
             if !options.force {
                 let from = part.gtids.parse().map_err(failed)?;
@@ -58,7 +58,7 @@ pub(super) async fn recover(
     Ok(())
 }
 
-async fn check_primary(conn: &mut InstanceConn, cluster: &str) -> Result<(), BackupError> {
+async fn check_primary(conn: &mut ReplicationConn, cluster: &str) -> Result<(), BackupError> {
     let owner: Option<String> = value(conn, "SELECT cluster FROM shardwright_sys.owner").await?;
     if owner.is_some_and(|owner| owner != cluster) {
         return refused("the server belongs to another cluster");

@@ -5,7 +5,7 @@ use crate::manifest::BaseCopy;
 use crate::progress::TransferProgress;
 use crate::repository::Repository;
 use catalog::{Capability, Catalog, Shard, State};
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use postgres_shard::dump::{PostgresDatabase, finish};
 use tokio::io::AsyncWriteExt;
 

@@ -4,9 +4,8 @@
 use super::target::{log_in, value};
 use crate::error::{BackupError, failed, refused};
 use catalog::{Table, TableName};
-use ha::InstanceLogin;
-use ha::server::InstanceConn;
-use ha::snapshot::{SnapshotError, StatementSink, TableCopy};
+use dump::{SnapshotError, StatementSink, TableCopy};
+use instance::{InstanceConn, InstanceLogin};
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use sql::ident::{quote_name, quote_names};
@@ -14,7 +13,7 @@ use sql::literal::quote_string;
 
 /// The smallest default of `max_allowed_packet`.
 const PACKET_BYTES: usize = 16 << 20;
-/// The part of [`ha::snapshot::WRITER_SETTINGS`] that rows need. A client of a proxy may not set the rest.
+/// The part of [`dump::WRITER_SETTINGS`] that rows need. A client of a proxy may not set the rest.
 const SESSION: &str = "SET NAMES utf8mb4, time_zone = '+00:00', explicit_defaults_for_timestamp = 1, \
     sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION' \
     /*M! , check_constraint_checks = 0, max_statement_time = 0 */ /*!80017 , max_execution_time = 0 */";

@@ -14,7 +14,7 @@ use crate::restore_points::{PointPlan, ShardChain};
 use catalog::backup::BackupMethod;
 use catalog::{Capability, Catalog, Placement, ShardId, State, Table, TableName};
 use futures_util::StreamExt;
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use serde::Serialize;
 use stats::UtcTimestamp;
 use std::collections::BTreeMap;

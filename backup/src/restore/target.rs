@@ -7,10 +7,10 @@ use crate::restore_points::PointPlan;
 use catalog::backup::BackupMethod;
 use catalog::stream::CHUNK_TABLE;
 use catalog::{Catalog, ShardId, State};
+use dump::{account_names, user_databases};
 use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
-use ha::InstanceLogin;
-use ha::server::InstanceConn;
-use ha::snapshot::{account_names, user_databases};
+use ha::server::ReplicationConn;
+use instance::{InstanceConn, InstanceLogin};
 use mysql_async::prelude::{FromValue, Queryable};
 use shard::management_privileges::{PrivilegeShortfall, RESTORE};
 use shard::{GtidSet, HeldPrivileges};
@@ -114,6 +114,7 @@ impl RestoreTarget {
                     u8::from(catalog.lower_case_names)
                 ));
             }
+            let mut conn = ReplicationConn::new(conn).await?;
             let status = conn.status().await?;
             let is_replicating = status.source.is_some_and(|source| source.is_applying);
             if is_replicating || !status.is_writable {
@@ -123,7 +124,7 @@ impl RestoreTarget {
                 BackupMethod::Logical => check_empty(&mut conn).await?,
                 BackupMethod::Physical => check_extracted(&mut conn, chain.backup, shard).await?,
             }
-            Ok(conn)
+            Ok(conn.into_inner())
         };
         Ok(Self {
             conn: checked.await.map_err(|error| error.on(&label))?,

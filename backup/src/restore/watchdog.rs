@@ -7,7 +7,7 @@ use super::target::{RestoreTarget, connect};
 use crate::error::{BackupError, failed};
 use crate::progress::TransferProgress;
 use futures_util::future::try_join_all;
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 

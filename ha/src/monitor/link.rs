@@ -1,10 +1,9 @@
 //! The connection to one instance. An instance that is known to be down never delays a round of probes.
 
 use crate::observation::{Probe, ProbeFailure};
-use crate::server::{
-    InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, Liveness, PROBE_TIMEOUT,
-};
+use crate::server::{LOCK_WAIT_S, Liveness, PROBE_TIMEOUT, ReplicationConn};
 use catalog::{Instance, Role};
+use instance::{InstanceError, InstanceLogin};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -18,13 +17,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct Link {
     address: (String, u16),
     /// The connection, if the last probe succeeded.
-    pub server: Option<InstanceConn>,
+    pub server: Option<ReplicationConn>,
     /// The leader for whom the connection holds the server's leader lock; 0 if it does not.
     pub locked_for: u64,
     /// Why the leader lock cannot be taken. A killed holder keeps it until its statement ends, and STOP
     /// REPLICA waits for the applier. The server counts as failed meanwhile, so that it holds up no other.
     pub lock_refusal: Option<String>,
-    connecting: Option<JoinHandle<Result<InstanceConn, InstanceError>>>,
+    connecting: Option<JoinHandle<Result<ReplicationConn, InstanceError>>>,
     /// The last failure, if the instance has not responded since.
     failure: Option<Probe>,
 }
@@ -68,7 +67,7 @@ impl Link {
     }
 
     /// Returns the connection, if it may be used for changes.
-    pub(super) fn locked_server(&mut self) -> Option<&mut InstanceConn> {
+    pub(super) fn locked_server(&mut self) -> Option<&mut ReplicationConn> {
         self.server.as_mut().filter(|_| self.locked_for != 0)
     }
 
@@ -107,7 +106,7 @@ impl Link {
                 None => None,
             };
         }
-        let failed = |error: InstanceError| Err((error.failure(), error.to_string()));
+        let failed = |error: InstanceError| Err((ProbeFailure::from(&error), error.to_string()));
         let probe = match status {
             Some(status) => status.or_else(failed),
             None => self
@@ -125,7 +124,7 @@ impl Link {
         }
     }
 
-    /// Runs [`InstanceConn::check_liveness`]. Returns `None` unless it passes.
+    /// Runs [`ReplicationConn::check_liveness`]. Returns `None` unless it passes.
     pub(super) async fn check_liveness(
         &mut self,
         role: Role,
@@ -139,7 +138,7 @@ impl Link {
         self.close();
         // The next probe must not wait for a silent server a second time.
         if matches!(error, InstanceError::Timeout) {
-            self.failure = Some(Err((error.failure(), error.to_string())));
+            self.failure = Some(Err((ProbeFailure::from(&error), error.to_string())));
         }
         None
     }
@@ -161,7 +160,7 @@ impl Link {
             let login = login.clone();
             let (host, port) = self.address.clone();
             tokio::task::spawn_local(within(CONNECT_TIMEOUT, async move {
-                let mut server = InstanceConn::connect(&login, &host, port).await?;
+                let mut server = ReplicationConn::connect(&login, &host, port).await?;
                 server.check_no_probe_hangs().await?;
                 server.status().await.map(|_| server)
             }))

@@ -1,9 +1,10 @@
 //! One attempt of a provisioning job: its progress, and the checks that allow it to overwrite a server.
 
-use crate::server::{InstanceConn, InstanceError, InstanceLogin, LOCK_WAIT_S, LoginSource};
+use crate::server::{LOCK_WAIT_S, ReplicationConn};
 use catalog::replication::{CopyProgress, ProvisioningJob};
 use catalog::{Catalog, Instance, JobLease, Shard};
 use futures_util::future::join_all;
+use instance::{InstanceConn, InstanceError, InstanceLogin, LoginSource};
 use jobs::JobError;
 use meta_client::MetaService;
 use mysql_async::prelude::Queryable;
@@ -88,8 +89,8 @@ impl Attempt<'_> {
     }
 
     /// Returns the only connection that may change the target. Its statements are not logged.
-    pub(super) async fn lock_target(&self) -> Result<InstanceConn, JobError> {
-        let mut server = self.connect(self.target).await?;
+    pub(super) async fn lock_target(&self) -> Result<ReplicationConn, JobError> {
+        let mut server = ReplicationConn::new(self.connect(self.target).await?).await?;
         server
             .take_lock("provision", &self.catalog.cluster, LOCK_WAIT_S)
             .await?;
@@ -164,7 +165,7 @@ impl Attempt<'_> {
     }
 
     /// Stops everything that writes to the target or holds locks on it.
-    pub(super) async fn isolate(&self, server: &mut InstanceConn) -> Result<(), JobError> {
+    pub(super) async fn isolate(&self, server: &mut ReplicationConn) -> Result<(), JobError> {
         server.isolate().await?;
         let name = &self.target.name;
         let failed =

@@ -1,11 +1,12 @@
 //! Provisions a MySQL server with the clone plugin.
 
 use super::attempt::Attempt;
-use crate::server::{InstanceConn, InstanceError};
+use crate::server::ReplicationConn;
 use catalog::{Instance, InstanceId};
 use errors::number::{
     ER_OPTION_PREVENTS_STATEMENT, ER_PARSE_ERROR, ER_RESTART_SERVER_FAILED, ER_SERVER_SHUTDOWN,
 };
+use instance::{InstanceConn, InstanceError};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
@@ -29,10 +30,10 @@ pub(super) struct StartedClone {
 /// Clones `donor` to `server`, the locked target. Returns the locked connection after the restart.
 pub(super) async fn run(
     attempt: &Attempt<'_>,
-    mut server: InstanceConn,
+    mut server: ReplicationConn,
     donor: &Instance,
     last: &LastClone,
-) -> Result<InstanceConn, JobError> {
+) -> Result<ReplicationConn, JobError> {
     if !is_cloned(attempt, &mut server, donor, last).await? {
         clone(attempt, &mut server, donor, last).await?;
         // The attempt's stall timeout bounds both waits.
@@ -134,7 +135,7 @@ async fn prepare_donor(attempt: &Attempt<'_>, donor: &Instance) -> Result<GtidSe
 /// Runs the clone, after which the server shuts down.
 async fn clone(
     attempt: &Attempt<'_>,
-    server: &mut InstanceConn,
+    server: &mut ReplicationConn,
     donor: &Instance,
     last: &LastClone,
 ) -> Result<(), JobError> {

@@ -1,10 +1,11 @@
 //! The MariaDB server that receives a dump: clears it, runs the statements, and gives it their position.
 
 use super::attempt::{Attempt, ProgressCell};
-use crate::server::{InstanceConn, InstanceError};
-use crate::snapshot::{SnapshotError, StatementSink, WRITER_SETTINGS, user_databases};
+use crate::server::ReplicationConn;
+use dump::{SnapshotError, StatementSink, WRITER_SETTINGS, user_databases};
 use errors::number::{ER_BAD_FIELD_ERROR, ER_NO_SUCH_TABLE, ER_SP_DOES_NOT_EXIST, ER_VIEW_INVALID};
 use futures_util::future::try_join_all;
+use instance::{InstanceConn, InstanceError};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
@@ -58,7 +59,7 @@ impl StatementSink for DumpWriter<'_> {
 /// Drops the databases and the GTIDs of `server`, the locked target.
 pub(super) async fn clear(
     attempt: &Attempt<'_>,
-    server: &mut InstanceConn,
+    server: &mut ReplicationConn,
 ) -> Result<(), JobError> {
     attempt.progress.set_stage("dropping the old data");
     attempt.isolate(server).await?;

@@ -2,14 +2,13 @@
 
 use super::attempt::Attempt;
 use super::dump_target::{self, DumpWriter};
-use crate::server::{InstanceConn, InstanceError};
-use crate::snapshot::{
-    ServerSnapshot, SnapshotConns, SnapshotError, SnapshotPurpose, StatementSink,
-};
+use crate::server::ReplicationConn;
 use bulk::{BulkEngine, ClusterShards};
 use catalog::Instance;
 use catalog::reshard::ReshardLimits;
+use dump::{ServerSnapshot, SnapshotConns, SnapshotError, SnapshotPurpose, StatementSink};
 use futures_util::future::try_join_all;
+use instance::{InstanceConn, InstanceError};
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;
@@ -57,7 +56,7 @@ fn start_throttle(attempt: &Attempt<'_>, shards: ClusterShards) -> BulkEngine {
 /// Replaces the databases, accounts and GTID position of `server`, the locked target, with the donor's.
 pub(super) async fn run(
     attempt: &Attempt<'_>,
-    server: &mut InstanceConn,
+    server: &mut ReplicationConn,
     donor: &Instance,
     shards: ClusterShards,
 ) -> Result<(), JobError> {

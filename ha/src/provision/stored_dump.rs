@@ -2,12 +2,13 @@
 
 use super::attempt::Attempt;
 use super::dump_target::{self, DumpWriter};
-use crate::server::{InstanceConn, InstanceError};
-use crate::snapshot::{SnapshotError, StatementSink, is_in_system_tables};
+use crate::server::ReplicationConn;
 use catalog::{Catalog, ShardId};
+use dump::{SnapshotError, StatementSink, is_in_system_tables};
 use futures_util::StreamExt;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use futures_util::stream::LocalBoxStream;
+use instance::{InstanceConn, InstanceError};
 use jobs::JobError;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
@@ -35,7 +36,7 @@ pub struct DumpStatement {
 /// The statements of each of some files, or why one cannot be read.
 pub type DumpFiles = LocalBoxStream<'static, Result<Vec<DumpStatement>, String>>;
 
-/// One shard's [dump](crate::snapshot) in a backup.
+/// One shard's [dump](dump) in a backup.
 pub struct StoredDump {
     /// The backup's name.
     pub backup: String,
@@ -113,7 +114,7 @@ async fn binlog_start(primary: &mut InstanceConn) -> Result<Option<GtidSet>, Ins
 /// Replaces the databases, accounts and GTID position of `server`, the locked target, with the backup's.
 pub(super) async fn load(
     attempt: &Attempt<'_>,
-    server: &mut InstanceConn,
+    server: &mut ReplicationConn,
     dump: StoredDump,
 ) -> Result<(), JobError> {
     let progress = attempt.progress;
@@ -122,7 +123,7 @@ pub(super) async fn load(
     progress.set_bytes(0, dump.bytes);
     let mut conns = dump_target::connect_writers(attempt, server, WRITERS).await?;
     let loading = async {
-        server.run(crate::snapshot::WRITER_SETTINGS).await?;
+        server.run(dump::WRITER_SETTINGS).await?;
         run_files(&Mutex::new(dump.head), DumpWriter { server, progress }).await?;
         let rows = Mutex::new(dump.rows);
         let writers = conns

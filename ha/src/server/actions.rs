@@ -1,10 +1,11 @@
 //! The statements behind each [`ServerAction`].
 
-use super::{InstanceConn, InstanceError};
+use super::ReplicationConn;
 use crate::machine::ServerAction;
 use crate::observation::{FailoverPolicy, replication_user};
 use catalog::replication::PrimaryChangeKind;
 use catalog::{Instance, InstanceId};
+use instance::InstanceError;
 use mysql_async::prelude::Queryable;
 use shard::account::bypass_lock_name;
 use shard::{GtidSet, TermMarker};
@@ -30,7 +31,7 @@ pub(crate) struct ReplicationLogin {
     password: String,
 }
 
-impl InstanceConn {
+impl ReplicationConn {
     /// Runs an action. `login` is required for [`ServerAction::Attach`].
     pub(crate) async fn act(
         &mut self,

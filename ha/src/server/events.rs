@@ -1,7 +1,8 @@
 //! Moves a shard's scheduled events with its primary. These changes are not logged, and their failure holds
 //! up no failover.
 
-use super::{InstanceConn, InstanceError};
+use super::ReplicationConn;
+use instance::InstanceError;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Row, from_value_opt};
 use schema::events::{EVENTS_WHERE, RESTORE_SETTINGS, SUSPENDED, status_change};
@@ -12,7 +13,7 @@ const WAS_ENABLED: &str = "STATUS LIKE '%SIDE_DISABLED' AND (HEX(e.EVENT_SCHEMA)
 const LACKS_SCHEDULER: &str = "SELECT 1 FROM shardwright_sys.enabled_event \
     WHERE is_scheduled AND @@event_scheduler <> 'ON' LIMIT 1";
 
-impl InstanceConn {
+impl ReplicationConn {
     /// On a new primary: runs the events that the previous one ran.
     pub(super) async fn resume_events(&mut self) {
         let resuming = async {

@@ -1,9 +1,10 @@
 //! The liveness check: the cheapest requests that show that a server still works as last probed.
 
+use super::ReplicationConn;
 use super::status::{number, source_status};
-use super::{InstanceConn, InstanceError};
 use crate::observation::SourceStatus;
 use catalog::Role;
+use instance::InstanceError;
 use mysql_async::prelude::Queryable;
 use shard::GtidSet;
 
@@ -48,7 +49,7 @@ fn continues(before: &SourceStatus, now: &SourceStatus) -> bool {
         && (now.busy_receiver.is_none() || now.busy_receiver != before.busy_receiver)
 }
 
-impl InstanceConn {
+impl ReplicationConn {
     /// Returns `None` if a replica's replication has changed or is stuck since the last probe or check.
     pub(crate) async fn check_liveness(
         &mut self,

@@ -3,8 +3,9 @@
 //! `information_schema.PROCESSLIST` is no use here: its temporary table needs a working disk.
 
 use super::status::{number, text};
-use super::{InstanceConn, InstanceError, NamedValues, PROBE_TIMEOUT};
+use super::{PROBE_TIMEOUT, ReplicationConn};
 use crate::observation::{SlowCommit, StrandedCommits};
+use instance::{InstanceError, NamedValues};
 use shard::{GtidSet, Heartbeat};
 use std::time::{Duration, Instant};
 use supervisor::Backoff;
@@ -115,7 +116,7 @@ fn hanging_probe(threads: Vec<Thread>) -> Option<InstanceError> {
     )
 }
 
-impl InstanceConn {
+impl ReplicationConn {
     pub(super) async fn threads(&mut self) -> Result<Vec<Thread>, InstanceError> {
         let is_used = |name: &[u8]| {
             matches!(
@@ -268,7 +269,7 @@ mod tests {
             state: "starting".to_string(),
             statement: "show replica status".to_string(),
         };
-        hanging_probe(vec![receiver, probe]).map(|error| error.failure())
+        hanging_probe(vec![receiver, probe]).map(|error| ProbeFailure::from(&error))
     }
 
     #[test]

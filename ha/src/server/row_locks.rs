@@ -1,8 +1,9 @@
 //! Finds what keeps a replica's applier waiting for a row lock.
 
+use super::ReplicationConn;
 use super::process_list::Thread;
 use super::status::{number, text};
-use super::{InstanceConn, InstanceError};
+use instance::InstanceError;
 use shard::GtidSet;
 use std::time::{Duration, Instant};
 
@@ -40,7 +41,7 @@ pub(super) struct ApplierSample {
     is_deadlocked: bool,
 }
 
-impl InstanceConn {
+impl ReplicationConn {
     /// Returns nothing unless a transaction waits for a row lock.
     async fn contending_lockers(&mut self) -> Result<Vec<Locker>, InstanceError> {
         let sql = "SELECT trx_mysql_thread_id AS id, trx_state AS state \

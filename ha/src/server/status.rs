@@ -1,6 +1,6 @@
 //! The probe: reads a server's replication state.
 
-use super::{InstanceConn, InstanceError, NamedValues, lossy_settings};
+use super::{ReplicationConn, lossy_settings};
 use crate::observation::{
     BusyReceiver, COORDINATOR_STOPPED, ReceiverState, ServerStatus, SourceStatus, StrandedCommits,
 };
@@ -8,6 +8,7 @@ use errors::number::{
     ER_NO_BINARY_LOGGING, ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE,
 };
 use errors::redaction::log_message_without_values;
+use instance::{InstanceError, NamedValues, parse_gtids};
 use shard::{GtidSet, TermMarker};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'rpl\\_semi\\_sync%' \
@@ -44,11 +45,6 @@ pub(super) fn number<T: std::str::FromStr + Default>(values: &NamedValues, name:
 
 fn is_on(values: &NamedValues, name: &str) -> bool {
     !["", "OFF", "0"].contains(&text(values, name))
-}
-
-fn gtids(text: &str) -> Result<GtidSet, InstanceError> {
-    let parsed = text.parse::<GtidSet>();
-    parsed.map_err(|e| InstanceError::Unexpected(e.to_string()))
 }
 
 /// A receiver that listens hears from its source, or else reconnects after `replica_net_timeout`.
@@ -88,20 +84,12 @@ pub(super) fn source_status(row: &NamedValues) -> SourceStatus {
     }
 }
 
-impl InstanceConn {
+impl ReplicationConn {
     fn identity_variable(&self) -> &'static str {
         if self.mariadb {
             "server_id"
         } else {
             "server_uuid"
-        }
-    }
-
-    fn executed_column(&self) -> &'static str {
-        if self.mariadb {
-            "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos) AS gtids"
-        } else {
-            "@@global.gtid_executed AS gtids"
         }
     }
 
@@ -129,13 +117,6 @@ impl InstanceConn {
         Ok(variables)
     }
 
-    /// Returns the transactions that the server has applied.
-    pub async fn executed(&mut self) -> Result<GtidSet, InstanceError> {
-        let sql = format!("SELECT {}", self.executed_column());
-        let rows = self.rows(&sql).await?;
-        gtids(rows.first().map_or("", |row| text(row, "gtids")))
-    }
-
     /// Adds the transactions in the relay log, by a row of SHOW REPLICA STATUS.
     fn received(
         &self,
@@ -149,19 +130,9 @@ impl InstanceConn {
         };
         let mut received = executed.clone();
         if let Some(row) = replication {
-            received.extend(&gtids(text(row, column))?);
+            received.extend(&parse_gtids(text(row, column))?);
         }
         Ok(received)
-    }
-
-    /// Returns the row of SHOW BINARY LOG STATUS, empty without a binlog. It waits for stalled commits.
-    pub async fn binlog_status(&mut self) -> Result<NamedValues, InstanceError> {
-        let sql = if self.mariadb || self.conn.server_version() < (8, 2, 0) {
-            "SHOW MASTER STATUS"
-        } else {
-            "SHOW BINARY LOG STATUS"
-        };
-        Ok(self.rows(sql).await?.pop().unwrap_or_default())
     }
 
     /// A server with a filter never gets a term marker, so only one that `may_have_restarted` is asked.
@@ -213,7 +184,7 @@ impl InstanceConn {
         let replication = self.rows("SHOW REPLICA STATUS").await?.into_iter().next();
         let counters = self.variables(COUNTERS).await?;
         let variables = self.probed_variables().await?;
-        let executed = gtids(text(&variables, "gtids"))?;
+        let executed = parse_gtids(text(&variables, "gtids"))?;
         let received = self.received(&executed, replication.as_ref())?;
         let mut source = replication.as_ref().map(source_status);
         if let Some(source) = source

@@ -7,8 +7,7 @@ use errors::number::{
     ER_TABLEACCESS_DENIED_ERROR,
 };
 use futures_util::future::join_all;
-use ha::InstanceLogin;
-use ha::server::{InstanceConn, InstanceError, NamedValues};
+use instance::{InstanceConn, InstanceError, InstanceLogin, NamedValues};
 use shard::{GtidSet, ServerDefaults};
 use std::collections::BTreeMap;
 

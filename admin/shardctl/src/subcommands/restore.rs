@@ -13,7 +13,7 @@ use backup::restore::{
 use backup::restore_points::PointChoice;
 use backup::{Repository, TransferProgress};
 use clap::Args;
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use stats::UtcTimestamp;
 use std::path::PathBuf;
 

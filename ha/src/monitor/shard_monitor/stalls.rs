@@ -4,8 +4,9 @@
 use super::{ACTION_TIMEOUT, ShardMonitor};
 use crate::monitor::link::within;
 use crate::observation::ReplicaSet;
-use crate::server::{InstanceConn, InstanceError};
+use crate::server::ReplicationConn;
 use catalog::{Instance, InstanceId, Shard};
+use instance::InstanceError;
 use shard::GtidSet;
 
 /// What the probes suggest is stalled. The servers' process lists decide.
@@ -28,14 +29,15 @@ impl ShardMonitor {
     pub(super) async fn end_stalls(&mut self, shard: &Shard, stalls: Stalls) {
         if let Some(received) = &stalls.received {
             let what = "killed a session whose commit a replica had received but not acknowledged";
-            let release =
-                async |server: &mut InstanceConn| server.release_received_commits(received).await;
+            let release = async |server: &mut ReplicationConn| {
+                server.release_received_commits(received).await
+            };
             self.kill_on(shard.primary(), what, release).await;
         }
         let change = shard.replication.change.map(|change| change.kind);
         for replica in stalls.appliers.iter().filter_map(|id| shard.instance(*id)) {
             let what = "killed the sessions that blocked its replication";
-            let unblock = async |server: &mut InstanceConn| server.unblock_applier(change).await;
+            let unblock = async |server: &mut ReplicationConn| server.unblock_applier(change).await;
             self.kill_on(replica, what, unblock).await;
         }
     }
@@ -45,7 +47,7 @@ impl ShardMonitor {
         &mut self,
         instance: &Instance,
         what: &str,
-        kill: impl AsyncFnOnce(&mut InstanceConn) -> Result<bool, InstanceError>,
+        kill: impl AsyncFnOnce(&mut ReplicationConn) -> Result<bool, InstanceError>,
     ) {
         let Some(link) = self.links.get_mut(&instance.id) else {
             return;

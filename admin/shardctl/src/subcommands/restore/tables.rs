@@ -9,7 +9,7 @@ use backup::TransferProgress;
 use backup::restore::{ClusterRestore, ProxyLogin, ScratchServers, TableRestore};
 use catalog::TableName;
 use clap::Args;
-use ha::InstanceLogin;
+use instance::InstanceLogin;
 use stats::UtcTimestamp;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
 //! Dumps the rows of a table as statements that restore every value exactly.
 
-use super::sink::{SnapshotError, StatementSink};
-use crate::server::InstanceConn;
+use crate::sink::{SnapshotError, StatementSink};
 use catalog::definition::Column;
+use instance::InstanceConn;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Row, Value};
 use sql::ident::{quote_name, quote_names};
@@ -25,7 +25,7 @@ enum LiteralKind {
 }
 
 /// A column that is not generated.
-pub(super) struct DumpedColumn {
+pub(crate) struct DumpedColumn {
     /// Its name, type and collation.
     pub definition: Column,
     /// The expression that reads the column.
@@ -34,7 +34,7 @@ pub(super) struct DumpedColumn {
 }
 
 impl DumpedColumn {
-    pub(super) fn new(definition: Column) -> Self {
+    pub(crate) fn new(definition: Column) -> Self {
         let quoted = quote_name(&definition.name);
         let (expression, kind) = match definition.base_type() {
             // The text of a FLOAT has only six digits.
@@ -58,14 +58,14 @@ impl DumpedColumn {
 
 /// How dumped rows are written.
 #[derive(Clone, Copy)]
-pub(super) enum RowWrite {
+pub(crate) enum RowWrite {
     Insert,
     /// Over the rows that a new server has of its own.
     Replace,
 }
 
 /// The rows to dump from one table.
-pub(super) struct RowSource {
+pub(crate) struct RowSource {
     /// The table's qualified and quoted name.
     pub name: String,
     /// The same of the table that gets the rows, if it is another.
@@ -115,7 +115,7 @@ fn cell(row: &Row, index: usize) -> Option<&[u8]> {
 }
 
 /// Streams the rows that meet `filter` to `sink`, in statements that are shorter than `packet_max`.
-pub(super) async fn dump(
+pub(crate) async fn dump(
     reader: &mut InstanceConn,
     table: &RowSource,
     filter: &str,

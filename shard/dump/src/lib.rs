@@ -19,13 +19,13 @@ pub use accounts::{ACCOUNT_OBJECT, account_names, is_definer};
 pub use definitions::SnapshotPurpose;
 pub use sink::{SnapshotError, StatementSink};
 
-use crate::server::{InstanceConn, InstanceError};
 use catalog::TableName;
 use catalog::definition::Column;
 use chunks::ChunkQueue;
 use definitions::{Definitions, RowCoverage, StoredObject};
 use errors::number::ER_SPECIFIC_ACCESS_DENIED_ERROR;
 use futures_util::future::try_join_all;
+use instance::{InstanceConn, InstanceError};
 use locks::SnapshotLocks;
 use rows::{DumpedColumn, RowSource, RowWrite};
 use shard::{GtidSet, Login};
@@ -377,7 +377,7 @@ async fn write_objects(
 }
 
 /// Returns true if the replica supplement restores this object of a backup: an account, routine or event.
-pub(crate) fn is_in_system_tables(object: &str) -> bool {
+pub fn is_in_system_tables(object: &str) -> bool {
     let kinds = [
         ACCOUNT_OBJECT,
         "procedure ",

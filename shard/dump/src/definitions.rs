@@ -1,13 +1,13 @@
 //! Reads the definitions of a server's databases, tables, sequences and stored objects.
 
-use super::innodb_ids::InnoDbIds;
-use super::rows::{DumpedColumn, RowSource, RowWrite};
-use super::sink::SnapshotError;
-use crate::server::{InstanceConn, InstanceError};
+use crate::innodb_ids::InnoDbIds;
+use crate::rows::{DumpedColumn, RowSource, RowWrite};
+use crate::sink::SnapshotError;
 use bulk::primary_key::PrimaryKey;
 use catalog::TableName;
 use catalog::definition::Column;
 use catalog::stream::CHUNK_TABLE;
+use instance::{InstanceConn, InstanceError};
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use schema::exact_definition;
@@ -49,7 +49,7 @@ pub enum SnapshotPurpose {
 
 /// When a table's rows are read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum RowCoverage {
+pub(crate) enum RowCoverage {
     /// At any time, from the snapshot.
     Snapshot,
     /// While commits are blocked, because its engine has no snapshots.
@@ -59,14 +59,14 @@ pub(super) enum RowCoverage {
 }
 
 /// A table of the `mysql` database that stores accounts, routines or events.
-pub(super) struct SystemTable {
+pub(crate) struct SystemTable {
     pub rows: RowSource,
     /// The condition that selects the rows.
     pub filter: String,
 }
 
 /// A table or sequence.
-pub(super) struct DumpedTable {
+pub(crate) struct DumpedTable {
     pub name: TableName,
     /// The `USE` statement that precedes `create`.
     pub select_database: String,
@@ -86,7 +86,7 @@ pub(super) struct DumpedTable {
 }
 
 /// A view, routine, trigger or event.
-pub(super) struct StoredObject {
+pub(crate) struct StoredObject {
     /// The kind in lower case, such as `view`.
     pub kind: String,
     /// The qualified and quoted name.
@@ -100,7 +100,7 @@ pub(super) struct StoredObject {
 }
 
 /// All definitions of a server, each list in an order in which it can be created.
-pub(super) struct Definitions {
+pub(crate) struct Definitions {
     /// The `CREATE DATABASE` statements.
     pub databases: Vec<Vec<u8>>,
     /// Sequences and tables.
@@ -140,7 +140,7 @@ fn is_user_database(column: &str) -> String {
 }
 
 /// Returns the quoted names of the databases of users and of the cluster.
-pub(super) async fn user_databases(
+pub(crate) async fn user_databases(
     server: &mut InstanceConn,
 ) -> Result<Vec<String>, InstanceError> {
     let filter = is_user_database("SCHEMA_NAME");
@@ -152,7 +152,7 @@ pub(super) async fn user_databases(
 }
 
 /// Returns the statements that delete all accounts but the session's, which an interrupted restore needs.
-pub(super) fn clear_accounts() -> impl Iterator<Item = String> {
+pub(crate) fn clear_accounts() -> impl Iterator<Item = String> {
     GRANT_TABLES.into_iter().map(|table| {
         format!("DELETE FROM mysql.{table} WHERE BINARY CONCAT(User, '@', Host) <> BINARY CURRENT_USER()")
     })
@@ -160,7 +160,7 @@ pub(super) fn clear_accounts() -> impl Iterator<Item = String> {
 
 impl Definitions {
     /// Reads the definitions. The caller blocks DDL.
-    pub(super) async fn read(
+    pub(crate) async fn read(
         reader: &mut InstanceConn,
         login: &Login,
         purpose: SnapshotPurpose,
@@ -225,13 +225,13 @@ impl Definitions {
         Ok(all)
     }
 
-    pub(super) fn tables_with(&self, coverage: RowCoverage) -> impl Iterator<Item = &DumpedTable> {
+    pub(crate) fn tables_with(&self, coverage: RowCoverage) -> impl Iterator<Item = &DumpedTable> {
         let tables = self.tables.iter();
         tables.filter(move |table| table.coverage == coverage)
     }
 
     /// Returns true if the dump is complete, and the account may read all system tables of MariaDB.
-    pub(super) fn can_start_replica(&self) -> bool {
+    pub(crate) fn can_start_replica(&self) -> bool {
         let is_readable = |table: &SystemTable| !table.rows.columns.is_empty();
         !self.omits_table && self.system_tables.iter().all(is_readable)
     }
@@ -279,7 +279,7 @@ impl DumpedTable {
     }
 
     /// Fails if the table has been altered. A snapshot does not notice an instant `ALTER TABLE`.
-    pub(super) async fn check_unchanged(
+    pub(crate) async fn check_unchanged(
         &self,
         reader: &mut InstanceConn,
     ) -> Result<(), SnapshotError> {

@@ -1,6 +1,6 @@
 //! Where a dump goes, and how it fails.
 
-use crate::server::InstanceError;
+use instance::InstanceError;
 
 /// A failure to take or dump a snapshot.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! Dumps a server's accounts as CREATE USER and GRANT statements.
 
-use crate::server::{InstanceConn, InstanceError};
 use errors::number::{ER_CANNOT_USER, ER_NONEXISTING_GRANT, ER_PASSWORD_NO_MATCH};
+use instance::{InstanceConn, InstanceError};
 use mysql_async::prelude::Queryable;
 use shard::account::{AccountName, TEMPORARY_ROLE};
 use sql::ident::quote_name;
@@ -52,7 +52,7 @@ fn is_local(user: &str) -> bool {
 }
 
 /// Returns the statements that create the accounts and then grant their privileges, each with its object.
-pub(super) async fn dump(
+pub(crate) async fn dump(
     reader: &mut InstanceConn,
 ) -> Result<Vec<(String, Vec<u8>)>, InstanceError> {
     let mut creates = Vec::new();

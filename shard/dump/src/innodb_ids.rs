@@ -1,7 +1,7 @@
 //! Notices that another table has taken a table's name, so that a dump may have read the wrong one.
 
-use super::sink::SnapshotError;
-use crate::server::InstanceConn;
+use crate::sink::SnapshotError;
+use instance::InstanceConn;
 use mysql_async::prelude::Queryable;
 use std::collections::HashMap;
 
@@ -11,14 +11,14 @@ const MYSQL_FILES: &str =
     "SELECT NAME, CAST(SPACE AS UNSIGNED) FROM information_schema.INNODB_TABLESPACES_BRIEF";
 
 /// The id that each name had at one time.
-pub(super) struct InnoDbIds {
+pub(crate) struct InnoDbIds {
     query: &'static str,
     ids: HashMap<Vec<u8>, u64>,
 }
 
 impl InnoDbIds {
     /// Covers all InnoDB tables. MySQL opens each of them for that.
-    pub(super) async fn of_tables(server: &mut InstanceConn) -> Result<Self, SnapshotError> {
+    pub(crate) async fn of_tables(server: &mut InstanceConn) -> Result<Self, SnapshotError> {
         let query = if server.mariadb {
             MARIADB_TABLES
         } else {
@@ -28,7 +28,7 @@ impl InnoDbIds {
     }
 
     /// Is quick enough for every chunk, but on MySQL misses the tables in shared tablespaces.
-    pub(super) async fn of_files(server: &mut InstanceConn) -> Result<Self, SnapshotError> {
+    pub(crate) async fn of_files(server: &mut InstanceConn) -> Result<Self, SnapshotError> {
         let query = if server.mariadb {
             MARIADB_TABLES
         } else {
@@ -44,7 +44,7 @@ impl InnoDbIds {
     }
 
     /// Fails if a name has another id by now. `server` must not have the snapshot open.
-    pub(super) async fn check(&self, server: &mut InstanceConn) -> Result<(), SnapshotError> {
+    pub(crate) async fn check(&self, server: &mut InstanceConn) -> Result<(), SnapshotError> {
         let now = Self::read(server, self.query).await?.ids;
         let mut known = self.ids.iter();
         match known.find(|(name, id)| now.get(*name).is_some_and(|now| now != *id)) {

@@ -1,7 +1,7 @@
 //! The server-wide locks under which a snapshot is taken.
 
-use crate::server::{InstanceConn, InstanceError};
 use errors::number::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT};
+use instance::{InstanceConn, InstanceError};
 
 const NOT_GRANTED: [u16; 2] = [ER_LOCK_WAIT_TIMEOUT, ER_LOCK_DEADLOCK];
 const LONG_STATEMENTS: &str = "SELECT 1 FROM information_schema.PROCESSLIST \
@@ -9,10 +9,10 @@ const LONG_STATEMENTS: &str = "SELECT 1 FROM information_schema.PROCESSLIST \
     AND STATE <> 'Waiting for backup lock' LIMIT 1";
 
 /// The connection that holds the locks. Its `wait_timeout` releases them if this process freezes.
-pub(super) struct SnapshotLocks(pub InstanceConn);
+pub(crate) struct SnapshotLocks(pub InstanceConn);
 
 impl SnapshotLocks {
-    pub(super) async fn block_ddl(&mut self) -> Result<(), InstanceError> {
+    pub(crate) async fn block_ddl(&mut self) -> Result<(), InstanceError> {
         let server = &mut self.0;
         server
             .run("SET SESSION lock_wait_timeout = 10, wait_timeout = 30")
@@ -25,7 +25,7 @@ impl SnapshotLocks {
     }
 
     /// Returns false if that would stall the server's clients.
-    pub(super) async fn block_commits(&mut self) -> Result<bool, InstanceError> {
+    pub(crate) async fn block_commits(&mut self) -> Result<bool, InstanceError> {
         let server = &mut self.0;
         // MySQL's flush blocks a table until its running statements end, even after a timeout.
         if !server.mariadb && !server.rows(LONG_STATEMENTS).await?.is_empty() {
@@ -45,7 +45,7 @@ impl SnapshotLocks {
         }
     }
 
-    pub(super) async fn release(&mut self) -> Result<(), InstanceError> {
+    pub(crate) async fn release(&mut self) -> Result<(), InstanceError> {
         let server = &mut self.0;
         let unlock = if server.mariadb {
             "BACKUP STAGE END"

@@ -1,9 +1,9 @@
 //! Divides the tables of a snapshot into key ranges, which its readers take in turn.
 
-use super::definitions::DumpedTable;
-use super::sink::SnapshotError;
-use crate::server::InstanceConn;
+use crate::definitions::DumpedTable;
+use crate::sink::SnapshotError;
 use bulk::{KeyBound, TableScan};
+use instance::InstanceConn;
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 use tokio::sync::Mutex;
@@ -14,13 +14,13 @@ const CHUNK_ROWS_MIN: u64 = 100;
 const CHUNK_ROWS_MAX: u64 = 100_000;
 
 /// Some rows of one table.
-pub(super) struct RowChunk<'t> {
+pub(crate) struct RowChunk<'t> {
     pub table: &'t DumpedTable,
     pub condition: String,
 }
 
 /// The rows that no reader has taken yet.
-pub(super) struct ChunkQueue<'t>(Mutex<Remaining<'t>>);
+pub(crate) struct ChunkQueue<'t>(Mutex<Remaining<'t>>);
 
 struct Remaining<'t> {
     /// The current table comes last.
@@ -30,7 +30,7 @@ struct Remaining<'t> {
 }
 
 impl<'t> ChunkQueue<'t> {
-    pub(super) fn new(tables: impl Iterator<Item = &'t DumpedTable>) -> Self {
+    pub(crate) fn new(tables: impl Iterator<Item = &'t DumpedTable>) -> Self {
         let mut tables = Vec::from_iter(tables);
         // Large tables that cannot be divided start first, so that no reader ends long after the others.
         tables.sort_by_key(|table| (table.chunk_key.is_none(), table.bytes));
@@ -39,7 +39,7 @@ impl<'t> ChunkQueue<'t> {
     }
 
     /// Takes the next chunk, whose end `reader` looks up in the snapshot.
-    pub(super) async fn next(
+    pub(crate) async fn next(
         &self,
         reader: &mut InstanceConn,
     ) -> Result<Option<RowChunk<'t>>, SnapshotError> {
