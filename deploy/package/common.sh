@@ -18,7 +18,7 @@ for program in shardwright shardctl; do
   [ -x "$binaries/$program" ] ||
     fail "$binaries/$program is missing: run deploy/package/compile.sh, or set BINARIES to its directory"
 done
-# The output is like `shardwright 0.1.0 (1a2b3c4d)`; the commit may be missing.
+# The output is like `shardwright 1.0.0 (1a2b3c4d)`; the commit may be missing.
 identity=$("$binaries/shardwright" --version | tr -d '()')
 read -r _ version commit <<<"$identity"
 

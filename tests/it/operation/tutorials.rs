@@ -1,5 +1,5 @@
-//! Runs the `sh` and `sql` blocks of docs/getting-started.md against a real quickstart, and checks the output
-//! that the page shows in `text` blocks.
+//! Runs the `sh` and `sql` blocks of the README and of docs/getting-started.md against a real quickstart, and
+//! checks the output that a page shows in `text` blocks.
 
 use crate::harness::binaries::{SHARDWRIGHT, shardctl};
 use crate::harness::cluster::cached_install_env;
@@ -8,13 +8,18 @@ use crate::harness::temp_dir::TestDir;
 use crate::operation::admin_api::get;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../docs/getting-started.md");
+const README: &str = include_str!("../../../README.md");
+const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
 
-/// Precedes every script. Replaces `make quickstart ARGS=...` with the built binary on private ports.
+/// Precedes every script. Replaces `make quickstart ARGS=...` with the built binary, in the background and on
+/// private ports. `make test` is what runs this test.
 const PRELUDE: &str = r#"set -euo pipefail
 make() {
+  [ "$1" != test ] || return 0
   [ "$1" = quickstart ]
-  target/quickstart/shardwright quickstart ${2#ARGS=} --mysql-port "$PROXY_PORT" \
+  local options=${2:-}
+  options=${options#ARGS=}
+  target/quickstart/shardwright quickstart ${options/--detach/} --detach --mysql-port "$PROXY_PORT" \
     --admin-port "$ADMIN_PORT" --server-ports-from "$SERVER_PORTS" --shard-option innodb-log-file-size=16M
 }
 "#;
@@ -73,8 +78,8 @@ impl Drop for Checkout {
 }
 
 /// Returns the page's fenced code blocks as (language, content).
-fn code_blocks() -> Vec<(&'static str, &'static str)> {
-    let fenced = PAGE.split("```").skip(1).step_by(2);
+fn code_blocks(page: &str) -> Vec<(&str, &str)> {
+    let fenced = page.split("```").skip(1).step_by(2);
     fenced.map(|b| b.split_once('\n').unwrap()).collect()
 }
 
@@ -84,13 +89,13 @@ fn table_rows(text: &str) -> Vec<Vec<&str>> {
     rows.map(|row| row.split_whitespace().collect()).collect()
 }
 
-#[test]
-fn the_tutorial_runs_and_prints_what_it_shows() {
+/// Runs a page's blocks in order, and returns how many results it has checked.
+fn follow(page: &str) -> usize {
     let checkout = Checkout::new();
     let mut client = None;
     let mut printed = String::new();
     let mut checked = 0;
-    for (language, content) in code_blocks() {
+    for (language, content) in code_blocks(page) {
         match language {
             "sh" => {
                 printed = checkout.run(content);
@@ -114,5 +119,19 @@ fn the_tutorial_runs_and_prints_what_it_shows() {
             other => panic!("cannot run a code block in language {other:?}"),
         }
     }
+    checked
+}
+
+#[test]
+fn the_tutorial_runs_and_prints_what_it_shows() {
+    let checked = follow(GETTING_STARTED);
     assert!(checked >= 5, "only {checked} results were checked");
+}
+
+/// The soak part `ansible` runs the commands of the later sections.
+#[test]
+fn the_readme_runs_and_prints_what_it_shows() {
+    let (_, from_try_it) = README.split_once("\n## Try it\n").unwrap();
+    let (try_it, _) = from_try_it.split_once("\n## ").unwrap();
+    assert_eq!(follow(try_it), 1);
 }
