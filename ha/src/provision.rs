@@ -21,7 +21,7 @@ use catalog::replication::ProvisioningJob;
 use catalog::{Catalog, Change, Command, Instance, JobLease, JobState};
 use donor::{Donor, DonorFailures};
 use futures_util::future::LocalBoxFuture;
-use instance::{InstanceConn, LoginSource};
+use instance::LoginSource;
 use jobs::{JobError, JobHandler};
 use meta_client::MetaService;
 use shard::ShardDirectory;

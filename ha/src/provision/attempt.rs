@@ -16,12 +16,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long another instance may take to show that it is not the target.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
 
-impl From<InstanceError> for JobError {
-    fn from(error: InstanceError) -> Self {
-        JobError::Transient(error.to_string())
-    }
-}
-
 /// The progress of an attempt, and when it was last updated.
 pub(super) struct ProgressCell(RefCell<(CopyProgress, Instant)>);
 

@@ -21,15 +21,6 @@ const INVALID_OBJECT: [u16; 4] = [
     ER_VIEW_INVALID,
 ];
 
-impl From<SnapshotError> for JobError {
-    fn from(error: SnapshotError) -> Self {
-        match error {
-            SnapshotError::Unsupported(why) => JobError::Permanent(why),
-            other => JobError::Transient(other.to_string()),
-        }
-    }
-}
-
 /// Runs the statements of a dump on the target.
 pub(super) struct DumpWriter<'a> {
     pub server: &'a mut InstanceConn,

@@ -8,7 +8,7 @@ use catalog::Instance;
 use catalog::reshard::ReshardLimits;
 use dump::{ServerSnapshot, SnapshotConns, SnapshotError, SnapshotPurpose, StatementSink};
 use futures_util::future::try_join_all;
-use instance::{InstanceConn, InstanceError};
+use instance::InstanceError;
 use jobs::JobError;
 use mysql_async::prelude::Queryable;
 use std::time::Duration;

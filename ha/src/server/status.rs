@@ -4,9 +4,7 @@ use super::{ReplicationConn, lossy_settings};
 use crate::observation::{
     BusyReceiver, COORDINATOR_STOPPED, ReceiverState, ServerStatus, SourceStatus, StrandedCommits,
 };
-use errors::number::{
-    ER_NO_BINARY_LOGGING, ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE,
-};
+use errors::number::{ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE};
 use errors::redaction::log_message_without_values;
 use instance::{InstanceError, NamedValues, parse_gtids};
 use shard::{GtidSet, TermMarker};
@@ -149,17 +147,6 @@ impl ReplicationConn {
             self.has_binlog_filter = Some(is_set("binlog_do_db") || is_set("binlog_ignore_db"));
         }
         Ok(*self.has_binlog_filter.get_or_insert(false))
-    }
-
-    /// Returns true if the server commits without logging. That lasts until it restarts.
-    pub(crate) async fn has_closed_binlog(&mut self) -> Result<bool, InstanceError> {
-        if !self.mariadb {
-            return Ok(false);
-        }
-        match self.run(shard::semi_sync::BINLOG_CHECK).await {
-            Err(error) if error.code() == Some(ER_NO_BINARY_LOGGING) => Ok(true),
-            checked => checked.map(|()| false),
-        }
     }
 
     /// MySQL's coordinator reports the worker that stopped last, which mostly only followed another.

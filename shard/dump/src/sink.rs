@@ -1,6 +1,7 @@
 //! Where a dump goes, and how it fails.
 
 use instance::InstanceError;
+use jobs::JobError;
 
 /// A failure to take or dump a snapshot.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +20,15 @@ pub enum SnapshotError {
 impl From<mysql_async::Error> for SnapshotError {
     fn from(error: mysql_async::Error) -> Self {
         Self::Instance(error.into())
+    }
+}
+
+impl From<SnapshotError> for JobError {
+    fn from(error: SnapshotError) -> Self {
+        match error {
+            SnapshotError::Unsupported(why) => JobError::Permanent(why),
+            other => JobError::Transient(other.to_string()),
+        }
     }
 }
 

@@ -1,6 +1,7 @@
-//! How far a server's binlog has come.
+//! The state of a server's binlog.
 
 use crate::{InstanceConn, InstanceError, NamedValues};
+use errors::number::ER_NO_BINARY_LOGGING;
 use shard::GtidSet;
 
 /// Parses a GTID set that a server has sent.
@@ -35,5 +36,16 @@ impl InstanceConn {
             "SHOW BINARY LOG STATUS"
         };
         Ok(self.rows(sql).await?.pop().unwrap_or_default())
+    }
+
+    /// Returns true if the server commits without logging. That lasts until it restarts.
+    pub async fn has_closed_binlog(&mut self) -> Result<bool, InstanceError> {
+        if !self.mariadb {
+            return Ok(false);
+        }
+        match self.run(shard::semi_sync::BINLOG_CHECK).await {
+            Err(error) if error.code() == Some(ER_NO_BINARY_LOGGING) => Ok(true),
+            checked => checked.map(|()| false),
+        }
     }
 }

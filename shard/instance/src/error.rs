@@ -1,5 +1,7 @@
 //! The error of a management connection.
 
+use jobs::JobError;
+
 /// A failed request to an instance.
 #[derive(Debug, thiserror::Error)]
 pub enum InstanceError {
@@ -32,5 +34,11 @@ impl InstanceError {
             Self::Driver(mysql_async::Error::Server(e)) => Some(e.code),
             _ => None,
         }
+    }
+}
+
+impl From<InstanceError> for JobError {
+    fn from(error: InstanceError) -> Self {
+        JobError::Transient(error.to_string())
     }
 }
