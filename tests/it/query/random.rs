@@ -10,6 +10,7 @@ mod grammar;
 mod literals;
 mod nested_queries;
 mod rare_syntax;
+mod rollup;
 mod schema;
 mod sessions;
 mod shrink;
@@ -390,7 +391,8 @@ fn agree(sql: &Sql, ours: &Seen, theirs: &Seen) -> bool {
         | (Seen::Success { affected: 0, .. }, Seen::Error(NOT_A_NUMBER, ..)) => sql.has_condition(),
         (Seen::Success { warnings: a, .. }, Seen::Success { warnings: b, .. }) => {
             let warnings_agree = a == b || !sql.is_insert() || sql.has_condition();
-            warnings_agree && ours.normalized() == theirs.normalized()
+            let [ours, theirs] = rollup::comparable(sql, ours.normalized(), theirs.normalized());
+            warnings_agree && ours == theirs
         }
         _ => false,
     }
