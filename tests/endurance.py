@@ -44,7 +44,8 @@ def fail_over(cluster, shard, clients, failures):
         replaced_s = time.monotonic() - began
         cluster.await_instances()
         await_progress(clients)
-    report(f"{shard}: {victim} was replaced after {replaced_s:.0f} s, and is back after {time.monotonic() - began:.0f} s")
+    total_s = time.monotonic() - began
+    report(f"shard {shard}: server {victim} was replaced after {replaced_s:.0f} s, and is back after {total_s:.0f} s")
 
 
 def run_intervals(cluster, clients, failures, interval_s):

@@ -95,6 +95,11 @@ large_transactions() {
   BIN=$target/debug SHARDS=2 benches/production_shape.sh "$1" tests/large_transactions.py 24400 24401
 }
 
+# endurance FLAVOR OPTION...: prints to standard error, so that a pipeline can run two at once.
+endurance() {
+  tests/endurance.py "$target/release" "${@:2}" 2>&1 | tee "$logs/endurance-$1.out" | sed -u "s/^/$1: /" >&2
+}
+
 parts="\
 sql            SQL, protocol and administration, with all seeds and repetitions
 transactions   workloads under lost messages, kills and freezes, 4 rounds
@@ -109,6 +114,7 @@ failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 self-healing   46 kinds of fault on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
 size           every job on 10 million rows, and every pass through kills, on MariaDB and MySQL 8.4 (needs micromamba)
+endurance      two hours of load, churn, DDL, backups and failovers, on MariaDB and MySQL 8.4 at once (needs micromamba)
 migration      the migration guide on MySQL 8.4: replay, move, go back; with faults; with 300 tables (needs micromamba)
 stream         a plain replica and Debezium follow the change stream through faults; its cases; Canal
 stream-mysql   the same on MySQL 8.4, without Canal (needs micromamba)
@@ -151,6 +157,10 @@ soak_part() {
         tests/size.py "$target/release" interruptions &&
         tests/size.py "$target/release" jobs --rows 10000000 &&
         tests/size.py "$target/release" jobs --rows 10000000 --mysql "$target/mysql-8.4" ;;
+    endurance)
+      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && cargo build --release &&
+        mkdir -p "$logs" &&
+        endurance mariadb --port 26400 | endurance mysql --port 26500 --mysql "$target/mysql-8.4" ;;
     migration)
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 &&
         tests/migration.py "$target/debug" "$target/mysql-8.4" &&

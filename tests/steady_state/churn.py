@@ -2,6 +2,7 @@
 import itertools
 import random
 import socket
+from contextlib import contextmanager
 
 import pymysql
 from pymysql.constants import COMMAND, ER
@@ -95,38 +96,42 @@ class SchemaChurn:
     def log_in(self):
         return self.cluster.log_in(random.choice(self.cluster.proxies), "root")
 
-    def create_and_drop(self):
+    @contextmanager
+    def new_name(self, client):
+        """Afterwards drops the database and the account of this name."""
         name = f"scratch_{next(numbers)}"
         self.names_in_use.append(name)
-        with self.log_in() as client:
-            self.create_objects(client, name)
-            self.use_new_account(client, name)
-            query(client, f"DROP TABLE {name}.{name}")
-            for used in list(self.names_in_use):
-                query(client, f"DROP USER IF EXISTS {used}")
-                query(client, f"DROP DATABASE IF EXISTS {used}")
-                self.names_in_use.remove(used)
+        yield name
+        for used in list(self.names_in_use):
+            query(client, f"DROP USER IF EXISTS {used}")
+            query(client, f"DROP DATABASE IF EXISTS {used}")
+            self.names_in_use.remove(used)
 
-    def create_objects(self, client, name):
+    def create_and_drop(self):
         columns = "id BIGINT AUTO_INCREMENT PRIMARY KEY, number INT, UNIQUE KEY (number)"
-        for sql in [
-            f"CREATE DATABASE {name}",
-            f"USE {name}",
-            f"CREATE TABLE {name} ({columns}) SHARD BY HASH (id)",
-            f"INSERT INTO {name} (number) VALUES (1), (2), (3), (4)",
-            f"ALTER TABLE {name} ADD COLUMN note VARCHAR(20)",
-            f"UPDATE {name} SET note = 'altered'",
-            f"CREATE VIEW view_{name} AS SELECT id, note FROM {name}",
-        ]:
-            query(client, sql)
+        with self.log_in() as client, self.new_name(client) as name:
+            for sql in [
+                f"CREATE DATABASE {name}",
+                f"USE {name}",
+                f"CREATE TABLE {name} ({columns}) SHARD BY HASH (id)",
+                f"INSERT INTO {name} (number) VALUES (1), (2), (3), (4)",
+                f"ALTER TABLE {name} ADD COLUMN note VARCHAR(20)",
+                f"UPDATE {name} SET note = 'altered'",
+                f"CREATE VIEW view_{name} AS SELECT id, note FROM {name}",
+            ]:
+                query(client, sql)
+            assert query(client, f"SELECT COUNT(note) FROM view_{name}") == ((4,),)
+            query(client, f"DROP TABLE {name}")
 
-    def use_new_account(self, client, name):
-        """Its privileges are like no other's, so it gets its own accounts on the shards."""
-        query(client, f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'")
-        query(client, f"GRANT SELECT ON {name}.* TO {name}")
-        for proxy in self.cluster.proxies:
-            with self.cluster.log_in(proxy, name, database=name) as reader:
-                assert query(reader, f"SELECT COUNT(note) FROM view_{name}") == ((4,),)
+    def use_new_account(self):
+        """Its privileges are like no other's, so it gets accounts on the shards, which remain for an hour."""
+        with self.log_in() as client, self.new_name(client) as name:
+            query(client, f"CREATE USER {name} IDENTIFIED BY '{PASSWORD}'")
+            for database in ("bank", name):
+                query(client, f"GRANT SELECT ON {database}.* TO {name}")
+            for proxy in self.cluster.proxies:
+                with self.cluster.log_in(proxy, name) as reader:
+                    assert query(reader, "SELECT COUNT(*) FROM accounts") == ((ACCOUNTS,),)
 
     def alter_online(self):
         with self.log_in() as client:

@@ -10,8 +10,8 @@ import pymysql
 from large_cluster import PASSWORD, TIMEOUT_S, connect, wait_for
 from stream.cluster import StreamCluster
 
-# Small enough to be reached.
-HISTORY_MIB = 32
+# The smallest disk budget.
+HISTORY_MIB = 16
 
 
 class EnduranceCluster(StreamCluster):

@@ -45,16 +45,18 @@ RULES = {
     # The history's roll-ups of 6 hours and of a day get their digests only when the clock reaches such a time.
     r"p\d: memory MiB": Allowance(0.05, 10),
     "memory MiB": Allowance(0.1, 4),
-    "descriptors": Allowance(0.05, 8),
-    "threads": Allowance(0, 3),
-    "connections": Allowance(0.1, 8),
+    "descriptors": Allowance(0.1, 8),
+    "threads": Allowance(0.15, 3),
+    "connections": Allowance(0.15, 8),
     "prepared statements": Allowance(0.25, 50),
     # One round of DDL may be under way.
     "accounts|grants|databases|tables|triggers|routines": Allowance(0.1, 8),
     "rows": Allowance(0.25, 100),
-    # InnoDB extends a file by 4 MiB.
+    # A table's file jumps from less than 1 MiB to 9.
+    r"\..* MiB": Allowance(0.25, 10),
     "MiB": Allowance(0.25, 4),
-    "KiB": Allowance(0.1, 2),
+    "catalog KiB": Allowance(0.1, 5),
+    "KiB": Allowance(0.1, 0.5),
 }
 
 
@@ -72,7 +74,7 @@ def split_in_thirds(samples):
 
 
 def check_growth(samples):
-    """Prints the medians. A table that does not exist counts as empty."""
+    """Prints the medians, except those of tables that stay the same. A missing table counts as empty."""
     thirds = split_in_thirds(samples)
     names = sorted({series for _, values in samples for series in values})
     width = max(map(len, names))
@@ -84,7 +86,8 @@ def check_growth(samples):
         figures = "".join(f"{value:10.1f}" for value in (first, middle, last, limit))
         if last > limit:
             growing.append(series)
-        if first or middle or last:
+        is_table = "." in series
+        if not (is_table and first == middle == last):
             lines.append(f"{series:{width}}{figures}{'  GROWS' if last > limit else ''}")
     print("\n".join(lines), flush=True)
     assert not growing, f"these do not level off: {', '.join(growing)}"

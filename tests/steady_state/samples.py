@@ -24,6 +24,8 @@ COUNTS = {
     "triggers": f"SELECT COUNT(*) FROM information_schema.triggers WHERE trigger_schema {OUTSIDE_SYSTEM}",
     "routines": f"SELECT COUNT(*) FROM information_schema.routines WHERE routine_schema {OUTSIDE_SYSTEM}",
 }
+# The lock table also has 1,026 permanent sentinel rows for each bucket of tables, which would hide a leak.
+FILTERS = {"shardwright_sys.row_lock": "WHERE gid IS NOT NULL"}
 STATUS = {"connections": "Threads_connected", "prepared statements": "Prepared_stmt_count"}
 
 
@@ -62,8 +64,9 @@ def measure_objects(server, data):
     for database, table in tables:
         name = re.sub(r"[0-9a-f]{8,}|\d+", "N", f"{database}.{table}")
         values[f"{name} MiB"] += disk_mib(data / database / f"{table}.ibd")
+        count = f"SELECT COUNT(*) FROM `{database}`.`{table}` {FILTERS.get(name, '')}"
         try:
-            values[f"{name} rows"] += query(server, f"SELECT COUNT(*) FROM `{database}`.`{table}`")[0][0]
+            values[f"{name} rows"] += query(server, count)[0][0]
         except pymysql.MySQLError as error:
             if error.args[0] not in CONCURRENT_DDL_ERRORS:
                 raise
@@ -115,9 +118,15 @@ class Sampler:
         began = time.time()
         if self.failures.overlaps_failover(began):
             return
-        values = self.measure()
-        if self.failures.overlaps_failover(began):
-            return
+        try:
+            values = self.measure()
+        except Exception:
+            if not self.failures.overlaps_failover(began):
+                raise
+        if not self.failures.overlaps_failover(began):
+            self.store(values)
+
+    def store(self, values):
         seconds = time.monotonic() - self.began
         self.samples.append((seconds, values))
         with open(self.file, "a") as file:

@@ -48,7 +48,8 @@ class Ledger:
     def delete_transfers(self, client):
         last = max(self.acknowledged, default=0) - TRANSFERS_RETAINED
         due = {number for number in self.acknowledged if number <= last}
-        effects = dict(query(client, f"SELECT id, (payee - payer) * amount FROM transfers WHERE id BETWEEN 1 AND {last}"))
+        sql = f"SELECT id, (payee - payer) * amount FROM transfers WHERE id BETWEEN 1 AND {last}"
+        effects = dict(query(client, sql))
         for number in due:
             self.acknowledged.remove(number)
         assert due <= effects.keys(), f"acknowledged transfers are lost: {sorted(due - effects.keys())}"
@@ -160,7 +161,7 @@ class Workload:
             self.client("cards", [cards.move_card, cards.reissue_card], 1, partial(cluster.log_in, "p0")),
             self.client("old transfers", [self.ledger.delete_transfers], 3, partial(cluster.log_in, "p1")),
             self.client("consumer", [check_totals], 1, partial(cluster.connect_directly, "plain", "bank")),
-            self.client("DDL", [schema.create_and_drop], 20),
+            self.client("DDL", [schema.use_new_account, *[schema.create_and_drop] * 5], 20),
             self.client("online ALTER", [schema.alter_online], self.interval_s),
             self.client("monitoring", [self.scrape_metrics], 15),
         ]
