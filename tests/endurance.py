@@ -3,8 +3,8 @@
 
 Beside the load run connection churn, DDL, scheduled backups, and the change stream with a replica as its consumer.
 Fails if a write is lost, a client gets an error outside a failover, or memory, descriptors, connections or
-internal tables do not level off. Failures are listed at the end. With fewer than 12 intervals or 2 hours, caches
-and retention periods are still filling, and count as growth.
+internal tables do not level off. Failures are listed at the end. In a run of less than two hours, caches and
+retention periods are still filling, which counts as growth.
 """
 import argparse
 import sys
@@ -101,7 +101,7 @@ def main():
     parser.add_argument("--mysql", type=Path, help="directory of `tests/servers/mysql.sh get`; else MariaDB")
     parser.add_argument("--minutes", type=float, default=120, help="duration of the load")
     parser.add_argument("--interval-minutes", type=float, default=10, help="time between two failovers")
-    parser.add_argument("--output", type=Path, help="for samples and logs [default: ../test-logs/endurance-FLAVOR]")
+    parser.add_argument("--output", type=Path, help="for samples and logs [default: in test-logs beside bin_dir]")
     parser.set_defaults(shards=2, proxies=2, attach=None)
     return run_on_cluster(parser, EnduranceCluster, run)
 

@@ -114,7 +114,7 @@ failover-mysql 30 failovers on MySQL 8.4 (needs micromamba)
 self-healing   46 kinds of fault on MariaDB and on MySQL 8.4, without a command (needs micromamba, root)
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
 size           every job on 10 million rows, and every pass through kills, on MariaDB and MySQL 8.4 (needs micromamba)
-endurance      two hours of load, churn, DDL, backups and failovers, on MariaDB and MySQL 8.4 at once (needs micromamba)
+endurance      two hours of mixed load and failovers, on MariaDB and MySQL 8.4 at once (needs micromamba)
 migration      the migration guide on MySQL 8.4: replay, move, go back; with faults; with 300 tables (needs micromamba)
 stream         a plain replica and Debezium follow the change stream through faults; its cases; Canal
 stream-mysql   the same on MySQL 8.4, without Canal (needs micromamba)

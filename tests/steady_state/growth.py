@@ -44,7 +44,8 @@ RULES = {
     "history MiB": Bound(HISTORY_MIB * 1.5),
     # The history's roll-ups of 6 hours and of a day get their digests only when the clock reaches such a time.
     r"p\d: memory MiB": Allowance(0.05, 10),
-    "memory MiB": Allowance(0.1, 4),
+    # The audit log is still filling, and each snapshot copies it.
+    "meta: memory MiB": Allowance(0.25, 4),
     "descriptors": Allowance(0.1, 8),
     "threads": Allowance(0.15, 3),
     "connections": Allowance(0.15, 8),
