@@ -20,3 +20,4 @@ mod reshard;
 mod schema_change;
 mod security;
 mod session;
+mod stored_formats;

@@ -5,6 +5,7 @@ use crate::harness::ports::free_port;
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::DEADLINE;
 use std::net::TcpStream;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,11 @@ pub struct BareServer {
 impl BareServer {
     /// Starts an empty server with a row-based binlog, and waits until it listens.
     pub fn start(name: &str) -> BareServer {
+        Self::start_with_files(name, &[])
+    }
+
+    /// Like [`Self::start`], with copies of `files` in the data directory.
+    pub fn start_with_files(name: &str, files: &[PathBuf]) -> BareServer {
         let dir = TestDir::new(name);
         let port = free_port();
         let command = |program| {
@@ -35,6 +41,9 @@ impl BareServer {
             .args(["--skip-test-db", "--auth-root-authentication-method=normal"])
             .status();
         assert!(install.unwrap().success());
+        for file in files {
+            std::fs::copy(file, dir.join("data").join(file.file_name().unwrap())).unwrap();
+        }
         let process = command("mariadbd")
             .args([format!("--port={port}"), format!("--server-id={port}")])
             .args(["--bind-address=127.0.0.1", "--socket=s", "--user=root"])
