@@ -43,9 +43,9 @@ def report(text):
     print(f"[{time.monotonic() - STARTED:4.0f} s] {text}", flush=True)
 
 
-def connect(port, **options):
+def connect(port, user="root", **options):
     return pymysql.connect(
-        host="127.0.0.1", port=port, user="root", autocommit=True, read_timeout=TIMEOUT_S, **options
+        host="127.0.0.1", port=port, user=user, autocommit=True, read_timeout=TIMEOUT_S, **options
     )
 
 
@@ -84,6 +84,7 @@ class Cluster:
     """The processes, named p0.. (proxies), s0.. (first primaries), r0.. (their replicas) and meta."""
 
     manager = 'manager_user = "root"'
+    nodes = ["meta"]
 
     def __init__(self, options, directory=None):
         self.options = options
@@ -95,7 +96,7 @@ class Cluster:
         self.shards = [f"s{n}" for n in range(options.shards)]
         self.replicas = {f"s{n}": f"r{n}" for n in range(REPLICATED_SHARDS)}
         self.servers = [*self.shards, *self.replicas.values()]
-        names = [*self.proxies, *(f"{proxy}-admin" for proxy in self.proxies), "meta", *self.servers]
+        names = [*self.proxies, *(f"{proxy}-admin" for proxy in self.proxies), *self.nodes, *self.servers]
         self.ports = dict(zip(names, itertools.count(options.port)))
         self.processes = {}
         self.direct = {}
@@ -155,7 +156,7 @@ class Cluster:
         lines = [
             f'[proxy]\nlisten = "{self.address(name)}"',
             f'[admin]\nlisten = "{self.address(name + "-admin")}"\ntoken_file = "{self.token}"',
-            f'[meta]\nendpoints = ["{self.address("meta")}"]\ntoken_file = "{self.token}"',
+            f'[meta]\nendpoints = {[self.address(node) for node in self.nodes]}\ntoken_file = "{self.token}"',
             f'dir = "{self.directory / name}"',
             '[[users]]\nname = "root"',
             subprocess.check_output([binary, "hash-password"], input=PASSWORD, text=True),

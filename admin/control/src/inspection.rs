@@ -5,7 +5,7 @@ use crate::last_inspection::InspectionRun;
 use crate::shard_tables::ShardTables;
 use crate::{Cluster, certificates, drift, instances, management_account, probe};
 use admin_types::report::{Finding, Report, Severity};
-use catalog::{Catalog, Shard};
+use catalog::{Catalog, Job, JobState, Shard};
 use futures_util::{StreamExt, stream};
 use meta_client::{ClusterView, MemberRole, ProxyView};
 use rebalance::preflight::definition_obstacles;
@@ -100,6 +100,8 @@ async fn registered_processes(cluster: &Cluster, out: &mut Vec<Finding>) {
 #[derive(Default)]
 struct InspectedShard {
     findings: Vec<Finding>,
+    /// The findings about triggers and routines, which other shards may have too.
+    programs: Vec<Finding>,
     /// The version of a MariaDB or MySQL server.
     version: Option<String>,
     tables: Option<ShardTables>,
@@ -135,6 +137,7 @@ async fn inspect_shard(cluster: &Cluster, catalog: &Catalog, shard: &Shard) -> I
         }
         out.extend(instances::inspect_servers(cluster, shard).await);
         out.extend(undo_triggers(&subject, login).await);
+        found.programs = crate::client_name::inspect(&subject, login, catalog).await;
     }
     found
 }
@@ -148,8 +151,12 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
         .await;
     let mut tables = BTreeMap::new();
     let mut versions: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut programs = BTreeMap::new();
     for (shard, found) in catalog.shards.values().zip(inspected) {
         out.extend(found.findings);
+        for finding in found.programs {
+            programs.insert(finding.subject.clone(), finding);
+        }
         tables.extend(found.tables.map(|definitions| (shard.id, definitions)));
         if let Some(version) = found.version {
             versions
@@ -158,6 +165,7 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
                 .push(shard.name.clone());
         }
     }
+    out.extend(programs.into_values());
     if versions.len() > 1 {
         let list: Vec<_> = versions
             .iter()
@@ -206,15 +214,24 @@ async fn shards(cluster: &Cluster, out: &mut Vec<Finding>) {
     out.extend(crate::global_indexes::inspect(cluster, &catalog, &tables).await);
     out.extend(crate::external_servers::inspect(cluster).await);
     let ddl_jobs = catalog.jobs.values().filter(|job| !job.is_index_job());
-    for job in ddl_jobs.filter(|job| job.state == catalog::JobState::Paused) {
-        let text = format!(
-            "DDL job {} is paused: {}",
-            job.id.0,
-            sampling::Literals::Hidden.display(&job.statement_text())
-        );
-        let advice = "see shardctl job show; resume or cancel the job";
-        out.push(Finding::new(Severity::Warning, "schema", text, advice));
+    out.extend(ddl_jobs.filter_map(ddl_job));
+}
+
+/// Reports a DDL job that needs an operator.
+fn ddl_job(job: &Job) -> Option<Finding> {
+    if job.is_of_earlier_version() {
+        return Some(Finding::ddl_job_of_earlier_version(job.id.0));
     }
+    if job.state != JobState::Paused {
+        return None;
+    }
+    let text = format!(
+        "DDL job {} is paused: {}",
+        job.id.0,
+        sampling::Literals::Hidden.display(&job.statement_text())
+    );
+    let advice = "see shardctl job show; resume or cancel the job";
+    Some(Finding::new(Severity::Warning, "schema", text, advice))
 }
 
 /// Reports the sharded tables that keep their table groups from growing.

@@ -13,6 +13,7 @@ mod backups;
 mod capacity;
 mod certificates;
 mod change_stream;
+mod client_name;
 mod cluster;
 mod connection;
 mod controller;

@@ -48,6 +48,16 @@ impl Finding {
         Self::new(Severity::Ok, subject, text, "")
     }
 
+    /// Creates the finding that stops an upgrade, because it would strand a schema change.
+    pub fn ddl_job_of_earlier_version(job: u64) -> Self {
+        let text = "an earlier version has started the job, and this version cannot continue it";
+        let advice = format!(
+            "see shardctl job show {job}; before you upgrade another proxy, let the job finish, or run its \
+             statement again or cancel it through a proxy of that version"
+        );
+        Self::new(Severity::Critical, format!("DDL job {job}"), text, advice)
+    }
+
     /// Creates a finding of any severity.
     pub fn new(
         severity: Severity,

@@ -166,6 +166,14 @@ pub fn with_client_name(definition: &str, mode: LexMode, flavor: Flavor) -> Stri
     )
 }
 
+/// True if a body that a server stores has a call of USER() that [`with_client_name`] has not rewritten.
+pub fn lacks_client_name(stored: &str, mode: LexMode, flavor: Flavor) -> bool {
+    let text = stored.as_bytes();
+    let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
+    let mut calls = user_calls(Cursor::new(text, &tokens, mode));
+    calls.any(|call| !text[..call.start].ends_with(AROUND_USER[0].as_bytes()))
+}
+
 /// Returns the bytes of the body in CREATE EVENT or ALTER EVENT.
 pub fn event_body(start: Cursor<'_>) -> Option<Range<usize>> {
     (sql::ddl::routine_kind(start)? == "EVENT").then_some(())?;
@@ -258,6 +266,17 @@ pub(crate) fn original_in_sql(column: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_unchanged_call_lacks_the_client_name() {
+        let lacks = |body: &str| lacks_client_name(body, LexMode::default(), Flavor::default());
+        let written = "SET NEW.user = Session_User ( )";
+        let stored = with_client_name(written, LexMode::default(), Flavor::default());
+        assert!(lacks(written));
+        assert!(!lacks(&stored));
+        assert!(lacks(&format!("{stored}, NEW.other = USER()")));
+        assert!(!lacks("SET NEW.user = CONCAT('user()', CURRENT_USER())"));
+    }
 
     #[test]
     fn the_original_text_is_restored() {

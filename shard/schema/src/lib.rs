@@ -6,6 +6,7 @@ pub mod accounts;
 pub mod alter_probe;
 mod catalog_update;
 pub mod child_keys;
+pub mod client_name;
 pub mod collation_weights;
 mod column;
 pub mod definition_change;

@@ -68,6 +68,13 @@ impl Job {
         }
     }
 
+    /// Returns true for a DDL job from before plans were stored, which this version cannot continue.
+    pub fn is_of_earlier_version(&self) -> bool {
+        matches!(self.kind, JobKind::Ddl(_))
+            && self.plan_state().is_none()
+            && self.partition_job().is_none()
+    }
+
     /// Returns true if the job is known to have changed something that it cannot take back.
     pub fn is_irreversible(&self) -> bool {
         let has_changed_shards = !self.changed_shards(false).is_empty();
