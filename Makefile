@@ -24,7 +24,7 @@ help:
 	@echo "make check-oldest-rust  check the build with the oldest supported Rust (needs micromamba)"
 	@echo "make fix          format and apply clippy's fixes"
 	@echo "make fuzz         fuzz packets, handshakes and statements; SECONDS_EACH=60 per target"
-	@echo "make bench        compare the proxy with direct connections and haproxy"
+	@echo "make bench        measure the figures of docs/performance.md (needs root, micromamba); ONLY=list lists them"
 	@echo "make docs         build the manual in target/book (needs mdbook)"
 
 # Installs missing Debian packages, given as program:package or package:package pairs; needs root or sudo.
@@ -82,7 +82,9 @@ install-package-test-tools: install-image-tools install-package-tools
 	$(call install,systemd-nspawn:systemd-container python3-venv:python3-venv python3-yaml:python3-yaml)
 
 install-bench-tools: install-servers
-	$(call install,sysbench:sysbench haproxy:haproxy)
+	$(call install,sysbench:sysbench haproxy:haproxy ss:iproute2 zstd:zstd pt-online-schema-change:percona-toolkit)
+	$(call install,python3:python3 pip3:python3-pip)
+	[ -d $(TARGET)/bench-tools ] || python3 -m pip install --quiet --target $(TARGET)/bench-tools pymysql tpchgen-cli==4.0.0
 
 build:
 	$(HUGE_PAGES) $(WITH_COMMIT) cargo build --release
@@ -132,9 +134,8 @@ fix:
 	cargo clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	cargo fmt --all
 
-bench: install-bench-tools build
-	cargo bench --bench plan
-	benches/oltp.sh
+bench: $(if $(filter list,$(ONLY)),,install-bench-tools build)
+	@benches/run.sh $(ONLY)
 
 # Coverage-guided fuzzing of all parsers; SECONDS_EACH=60 per target.
 fuzz:

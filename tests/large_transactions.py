@@ -22,7 +22,7 @@ import time
 import pymysql
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "benches"))
-import capped
+from common import cluster
 
 DEADLINE_S = 1200
 ACCOUNTS = 1000
@@ -42,7 +42,7 @@ class Transfers(threading.Thread):
 
     def __init__(self, port):
         super().__init__(daemon=True)
-        self.cursor = capped.connect(port)
+        self.cursor = cluster.connect(port)
         self.is_stopped = False
         self.count = 0
         self.longest_s = 0
@@ -73,15 +73,15 @@ def beside_transfers(name, port):
     print(f"{name}: {time.monotonic() - start:.0f} s; {transfers.count} transfers, the longest "
           f"{transfers.longest_s:.1f} s, {transfers.errors.total()} errors", flush=True)
     assert {error[0] for error in transfers.errors} <= RETRYABLE, transfers.errors
-    assert run(capped.connect(port), "SELECT SUM(balance) FROM bank.account") == ((0,),)
+    assert run(cluster.connect(port), "SELECT SUM(balance) FROM bank.account") == ((0,),)
 
 
 def load(port, rows):
-    run(capped.recreate(port, "bank"), "SET GLOBAL local_infile = ON",
+    run(cluster.recreate(port, "bank"), "SET GLOBAL local_infile = ON",
         "CREATE TABLE account (id INT PRIMARY KEY, balance INT) SHARD BY HASH (id)",
         "CREATE TABLE loan (id INT PRIMARY KEY, interest INT, holder CHAR(40)) SHARD BY HASH (id)",
         "INSERT INTO account VALUES " + ", ".join(f"({n}, 0)" for n in range(ACCOUNTS)))
-    loader = pymysql.connect(host="127.0.0.1", port=port, user="root", password=capped.PASSWORD,
+    loader = pymysql.connect(host="127.0.0.1", port=port, user="root", password=cluster.PASSWORD,
                              autocommit=True, ssl_disabled=True, local_infile=True).cursor()
     with tempfile.NamedTemporaryFile("w") as file:
         file.writelines(f"{n}\t0\t{n:040}\n" for n in range(rows))
@@ -92,7 +92,7 @@ def load(port, rows):
 def settled_interest(port):
     """Waits until rows on all shards can be changed, and returns the interest that every loan then has."""
     deadline = time.monotonic() + DEADLINE_S
-    cursor = capped.connect(port)
+    cursor = cluster.connect(port)
     while True:
         try:
             run(cursor, "BEGIN", "UPDATE bank.loan SET holder = '' WHERE id < 100", "ROLLBACK")
@@ -108,7 +108,7 @@ def settled_interest(port):
 
 def wait_for_prepare(primaries, commit):
     """Returns when a server prepares the large transaction, or has done so."""
-    servers = [capped.connect(primary.port, "") for primary in primaries]
+    servers = [cluster.connect(primary.port) for primary in primaries]
     large = "SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX ORDER BY trx_rows_modified DESC LIMIT 1"
     threads = [run(server, large)[0][0] for server in servers]
     commit.start()
@@ -122,7 +122,7 @@ def wait_for_prepare(primaries, commit):
 
 def proxy_killer(port, cleanup):
     """Returns a function that kills the proxy without delay, and starts it again."""
-    pid = int(capped.pid_on(port))
+    pid = int(cluster.pid_on(port))
     command = pathlib.Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1]
 
     def kill():
@@ -144,30 +144,30 @@ def main():
     parser.add_argument("--rows", type=int, default=1_000_000)
     options = parser.parse_args()
     first, second = options.ports
-    primaries = capped.primaries(first)
+    primaries = cluster.primaries(first)
     load(first, options.rows)
     with beside_transfers("commit", second):
-        run(capped.connect(first), "BEGIN", CHANGE_ALL, "COMMIT")
+        run(cluster.connect(first), "BEGIN", CHANGE_ALL, "COMMIT")
         assert settled_interest(second) == 1
     with beside_transfers("rollback to a savepoint", second):
-        run(capped.connect(first), "BEGIN", "UPDATE bank.loan SET holder = 'kept' WHERE id BETWEEN 100 AND 199",
+        run(cluster.connect(first), "BEGIN", "UPDATE bank.loan SET holder = 'kept' WHERE id BETWEEN 100 AND 199",
             "SAVEPOINT before_interest", CHANGE_ALL, "ROLLBACK TO before_interest", "COMMIT")
         assert settled_interest(second) == 1
-        assert run(capped.connect(second), "SELECT COUNT(*) FROM bank.loan WHERE holder = 'kept'") == ((100,),)
+        assert run(cluster.connect(second), "SELECT COUNT(*) FROM bank.loan WHERE holder = 'kept'") == ((100,),)
     with contextlib.ExitStack() as cleanup:
         with beside_transfers("proxy killed before COMMIT", second):
-            cursor = capped.connect(first)
+            cursor = cluster.connect(first)
             run(cursor, "BEGIN", CHANGE_ALL)
             proxy_killer(first, cleanup)()
             assert settled_interest(second) == 1
         with beside_transfers("proxy killed in COMMIT", second):
-            cursor = capped.connect(first)
+            cursor = cluster.connect(first)
             run(cursor, "BEGIN", CHANGE_ALL)
             kill = proxy_killer(first, cleanup)
             wait_for_prepare(primaries, threading.Thread(target=try_commit, args=[cursor]))
             kill()
             print("it was", {1: "rolled back", 2: "committed"}[settled_interest(second)])
-    assert capped.primaries(second) == primaries, "a shard has failed over"
+    assert cluster.primaries(second) == primaries, "a shard has failed over"
 
 
 main()

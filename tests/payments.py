@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pymysql
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent / "benches"))
-import capped
+from common import cluster
 
 DEADLINE_S = 120
 RULE = "SHARD BY LIST (id) (PARTITION one VALUES IN (1) ON s1, PARTITION two VALUES IN (2) ON s2)"
@@ -36,7 +36,7 @@ class Session:
 
     def run(self, *statements):
         try:
-            self.cursor = self.cursor or capped.connect(self.port)
+            self.cursor = self.cursor or cluster.connect(self.port)
             for sql in statements:
                 self.cursor.execute(sql)
             return self.cursor.fetchall()
@@ -90,7 +90,7 @@ def play_through(fault, payers):
 
 
 def restart_proxy(port, cleanup):
-    pid = int(capped.pid_on(port))
+    pid = int(cluster.pid_on(port))
     command = pathlib.Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1]
     os.kill(pid, signal.SIGKILL)
     time.sleep(1)
@@ -144,7 +144,7 @@ def main():
     with contextlib.ExitStack() as cleanup:
         for _ in range(5):
             play_through(lambda: restart_proxy(second, cleanup), payers)
-        for primary in capped.primaries(first):
+        for primary in cluster.primaries(first):
             play_through(lambda: os.kill(int(primary.pid), signal.SIGKILL), payers)
     print("no overdraft beside killed proxies and failovers")
 

@@ -1,4 +1,4 @@
-# CPU caps for benches/capped.py, proxies.sh and replicas.sh: cap NAME PID PERCENT, and free NAME. Needs root.
+# CPU caps for cluster.py: cap NAME PID PERCENT, and free NAME. Needs root.
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then cgroups=/sys/fs/cgroup; else cgroups=/sys/fs/cgroup/cpu; fi
 # Caps a process at a percentage of one CPU. The period is short, so that throttling pauses are short.
 cap() {

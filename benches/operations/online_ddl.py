@@ -1,34 +1,31 @@
 #!/usr/bin/env python3
-"""Times schema changes through a proxy under cross-shard transfers, and pt-online-schema-change on one server.
+"""Time of schema changes under cross-shard transfers in mode `compensating`, and the longest transfer.
 
-Usage: benches/online_ddl.py PROXY_PORT SERVER_PORT [ROWS]
-
-Both ports take the user root without a password on 127.0.0.1. The server is a plain MariaDB with a binlog. The
-database online_ddl is replaced on both. Needs PyMySQL and Percona Toolkit.
+The baseline of the rebuild is pt-online-schema-change on one server. Needs Percona Toolkit.
 """
+import collections
 import itertools
 import random
 import subprocess
-import sys
 import threading
 import time
 
 import pymysql
 
+from common import cluster, rounds
+from common.cluster import PLAIN, PROXY
+
 CLIENTS = 4
 SMALL_ROWS = 1_000
 COPY = "MODIFY balance BIGINT NOT NULL"
-CHANGES = ["ADD COLUMN note VARCHAR(20)", "MODIFY name VARCHAR(60), ALGORITHM=INSTANT", "ADD INDEX (name)", COPY]
+IN_PLACE = ["ADD COLUMN note VARCHAR(20)", "ADD INDEX (name)"]
+TOOL = "pt-online-schema-change"
 
-
-def connect(port):
-    return pymysql.connect(host="127.0.0.1", port=port, user="root", autocommit=True).cursor()
+Result = collections.namedtuple("Result", "seconds longest_transfer errors")
 
 
 def create(port, tables, rule):
-    c = connect(port)
-    c.execute("DROP DATABASE IF EXISTS online_ddl")
-    c.execute("CREATE DATABASE online_ddl")
+    c = cluster.recreate(port, "online_ddl")
     for table, rows in tables.items():
         columns = "id INT PRIMARY KEY, balance INT NOT NULL, name VARCHAR(40)"
         c.execute(f"CREATE TABLE online_ddl.{table} ({columns}) {rule}")
@@ -39,7 +36,7 @@ def create(port, tables, rule):
 
 
 def transfer(port, table, ids, stop, stalls, errors):
-    c = connect(port)
+    c = cluster.connect(port)
     while not stop.wait(0.02):
         began = time.monotonic()
         try:
@@ -53,7 +50,7 @@ def transfer(port, table, ids, stop, stalls, errors):
         stalls.append(time.monotonic() - began)
 
 
-def measure(label, port, table, rows, change):
+def measure(port, table, rows, change):
     stop, stalls, errors = threading.Event(), [], []
     # Each client has its own accounts, so that every error is due to the change.
     arguments = [(port, table, range(n, rows, CLIENTS), stop, stalls, errors) for n in range(CLIENTS)]
@@ -70,28 +67,39 @@ def measure(label, port, table, rows, change):
         stop.set()
     for client in clients:
         client.join()
-    print(f"{label:<70} {took:7.2f} s   longest transfer {max(stalls):5.2f} s   errors {errors}", flush=True)
-    return took
+    return Result(took, max(stalls), errors)
+
+
+def run_on_cluster(tables):
+    create(PROXY, tables, "SHARD BY HASH (id)")
+    ddl = cluster.connect(PROXY, database="online_ddl")
+    for change, (table, rows) in itertools.product([*IN_PLACE, COPY], tables.items()):
+        alter = f"ALTER TABLE {table} {change}"
+        yield f"{rows} rows: {change}", measure(PROXY, table, rows, lambda: ddl.execute(alter))
+
+
+def run_tool(rows):
+    create(PLAIN, {"large": rows}, "")
+    cluster.connect(PLAIN).execute("ALTER TABLE online_ddl.large " + ", ".join(IN_PLACE))
+    dsn = f"h=127.0.0.1,P={PLAIN},u=root,p={cluster.PASSWORD},D=online_ddl,t=large"
+    command = [TOOL, "--execute", "--quiet", "--no-version-check", "--recursion-method=none", "--alter", COPY, dsn]
+    return measure(PLAIN, "large", rows, lambda: subprocess.run(command, check=True))
 
 
 def main():
-    if len(sys.argv) < 3:
-        sys.exit(__doc__)
-    proxy, server = int(sys.argv[1]), int(sys.argv[2])
-    rows = int(sys.argv[3]) if len(sys.argv) > 3 else 1_000_000
-    tables = {"small": SMALL_ROWS, "large": rows}
-    create(proxy, tables, "SHARD BY HASH (id)")
-    create(server, {"large": rows}, "")
-    ddl = connect(proxy)
-    for change, (table, count) in itertools.product(CHANGES, tables.items()):
-        alter = f"ALTER TABLE online_ddl.{table} {change}"
-        ours = measure(f"{count} rows: {change}", proxy, table, count, lambda: ddl.execute(alter))
-    connect(server).execute("ALTER TABLE online_ddl.large " + ", ".join(CHANGES[::2]))
-    dsn = f"h=127.0.0.1,P={server},u=root,D=online_ddl,t=large"
-    tool = ["pt-online-schema-change", "--execute", "--quiet", "--alter", COPY, dsn]
-    theirs = measure("pt-online-schema-change", server, "large", rows, lambda: subprocess.run(tool, check=True))
-    print(f"online rebuild / pt-online-schema-change: {ours / theirs:.2f}x")
+    options = rounds.options(__doc__, rows=1_000_000)
+    cluster.change_setting("transaction_mode", "compensating")
+    results = collections.defaultdict(list)
+    for _ in range(options.rounds):
+        for label, result in run_on_cluster({"small": SMALL_ROWS, "large": options.rows}):
+            results[label].append(result)
+        results[TOOL].append(run_tool(options.rows))
+    for label, series in results.items():
+        rounds.report(label, (result.seconds for result in series), " s")
+        rounds.report("  longest transfer", (result.longest_transfer for result in series), " s")
+        print("  errors of transfers:", [error for result in series for error in result.errors])
+    ours, theirs = ([result.seconds for result in results[label]] for label in (f"{options.rows} rows: {COPY}", TOOL))
+    rounds.report(f"rebuild time, relative to {TOOL}", rounds.ratios(ours, theirs), "x")
 
 
-if __name__ == "__main__":
-    main()
+main()

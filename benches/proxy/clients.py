@@ -1,85 +1,107 @@
 #!/usr/bin/env python3
-"""Checks that many clients all make progress on few server connections.
+"""Many clients on 32 connections to a shard: the proxy's memory per idle client, then their rate of updates.
 
-    target/release/shardwright quickstart --shards 1 --connections 32 --mysql-port 23907 --admin-port 23980 \
-        --dir /tmp/many --no-demo --detach
-    benches/clients.py 23907 [CLIENTS, default 10000] [SECONDS, default 20]
-
-Every client updates its own row in a loop. Writes never share a connection, so each waits
-for one of the 32 connections. Prints QPS, the minimum and maximum statement count per client, and latencies.
+For the memory, each round adds as many idle clients, up to half of --clients. Then all clients update their own row
+in a loop. Writes never share a connection, so each waits for one. Fails if a client gets an error or no turn.
 """
+import collections
+import hashlib
+import resource
 import selectors
 import socket
 import struct
-import sys
 import time
 
+from common import cluster, rounds
+from common.cluster import PROXY
 
-def packet(seq, payload):
-    return struct.pack("<I", len(payload))[:3] + bytes([seq]) + payload
-
-
-def command(s, seq, payload):
-    s.sendall(packet(seq, payload))
-    return s.recv(4096)
-
-
-def log_in(port):
-    s = socket.create_connection(("127.0.0.1", port))
-    s.recv(4096)
-    head = struct.pack("<IIB23x", 0x200 | 0x8000 | 0x80000, 1 << 24, 45)
-    assert command(s, 1, head + b"root\0\0mysql_native_password\0")[4] == 0
-    return s
+# PROTOCOL_41, SECURE_CONNECTION and PLUGIN_AUTH.
+CAPABILITIES = 0x200 | 0x8000 | 0x80000
+# These clients pay for what the proxy allocates only once.
+FIRST_CLIENTS = 100
 
 
-def run(s, sql):
-    response = command(s, 0, b"\x03" + sql.encode())
-    assert response[4] == 0, response
-    return response
+def send(client, payload, sequence=0):
+    client.sendall(struct.pack("<I", len(payload))[:3] + bytes([sequence]) + payload)
 
 
-port = int(sys.argv[1])
-clients = int(sys.argv[2]) if len(sys.argv) > 2 else 10000
-seconds = int(sys.argv[3]) if len(sys.argv) > 3 else 20
-root = log_in(port)
-run(root, "CREATE DATABASE IF NOT EXISTS many")
-run(root, "DROP TABLE IF EXISTS many.t")
-run(root, "CREATE TABLE many.t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)")
-for first in range(0, clients, 1000):
-    rows = ",".join(f"({i}, 0)" for i in range(first, min(first + 1000, clients)))
-    run(root, f"INSERT INTO many.t VALUES {rows}")
-poll = selectors.DefaultSelector()
-sockets = []
-for i in range(clients):
-    s = log_in(port)
-    s.setblocking(False)
-    poll.register(s, selectors.EVENT_READ, i)
-    sockets.append(s)
-print(f"{clients} clients are connected")
-done, sent, times = [0] * clients, [0.0] * clients, []
+def expect_ok(client):
+    response = client.recv(4096)
+    assert response[4:5] == b"\0", response
 
 
-def go(i):
-    sent[i] = time.monotonic()
-    sockets[i].sendall(packet(0, f"\x03UPDATE many.t SET v = v + 1 WHERE id = {i}".encode()))
+def sha1(data):
+    return hashlib.sha1(data).digest()
 
 
-start = time.monotonic()
-for i in range(clients):
-    go(i)
-errors = 0
-while time.monotonic() < start + seconds:
-    for key, _ in poll.select(timeout=1):
-        i = key.data
-        response = sockets[i].recv(4096)
-        if response[4:5] != b"\0":
-            errors += 1
-            print(response[7:200])
-        times.append(time.monotonic() - sent[i])
-        done[i] += 1
-        go(i)
-times.sort()
-at = lambda f: times[int((len(times) - 1) * f)] * 1000
-print(f"{len(times) / seconds:.0f} statements/s, {errors} errors; statements per client: min {min(done)}, max "
-      f"{max(done)}; p50 {at(.5):.0f} ms, p99 {at(.99):.0f} ms, slowest {at(1):.0f} ms")
-sys.exit(1 if errors or min(done) == 0 else 0)
+def scramble(greeting):
+    """The response of mysql_native_password."""
+    rest = greeting[greeting.index(b"\0", 5) + 5:]
+    hashed = sha1(cluster.PASSWORD.encode())
+    return bytes(a ^ b for a, b in zip(hashed, sha1(rest[:8] + rest[27:39] + sha1(hashed))))
+
+
+def log_in():
+    client = socket.create_connection(("127.0.0.1", PROXY), timeout=cluster.WAIT_S)
+    head = struct.pack("<IIB23x", CAPABILITIES, 1 << 24, 45)
+    send(client, head + b"root\0\x14" + scramble(client.recv(4096)) + b"mysql_native_password\0", sequence=1)
+    expect_ok(client)
+    return client
+
+
+def idle_client():
+    client = log_in()
+    send(client, b"\x03SELECT 1")
+    assert client.recv(4096)[4] == 1, "expected one column"
+    return client
+
+
+def measure_idle(count, round_count):
+    pid = cluster.pid_on(PROXY)
+    clients = [idle_client() for _ in range(FIRST_CLIENTS)]
+    added = count // round_count
+    kib = []
+    for _ in range(round_count):
+        before = cluster.memory_kib(pid, "VmRSS")
+        clients += [idle_client() for _ in range(added)]
+        time.sleep(1)
+        kib.append((cluster.memory_kib(pid, "VmRSS") - before) / added)
+    rounds.report("memory per idle client", kib, " KiB", 1)
+    print(f"  mean of all {added * round_count} clients: {sum(kib) / round_count:.1f} KiB")
+    for client in clients:
+        client.close()
+
+
+def measure_updates(count, options):
+    cursor = cluster.recreate(PROXY, "many")
+    cursor.execute("create table t (id int primary key, v int) shard by hash (id)")
+    cursor.executemany("insert into t values (%s, %s)", [(row, 0) for row in range(count)])
+    selector = selectors.DefaultSelector()
+    for row in range(count):
+        selector.register(log_in(), selectors.EVENT_READ, f"\x03UPDATE many.t SET v = v + 1 WHERE id = {row}".encode())
+    for key in selector.get_map().values():
+        send(key.fileobj, key.data)
+    done = collections.Counter()
+    rates = []
+    for _ in range(options.rounds):
+        began, before = time.monotonic(), done.total()
+        while time.monotonic() < began + options.seconds:
+            for key, _ in selector.select(timeout=1):
+                expect_ok(key.fileobj)
+                done[key.fd] += 1
+                send(key.fileobj, key.data)
+        rates.append((done.total() - before) / (time.monotonic() - began))
+    rounds.report(f"updates of {count} clients", rates, "/s", 0)
+    assert len(done) == count, f"{count - len(done)} clients got no response"
+
+
+def main():
+    options = rounds.options(__doc__, seconds=4, clients=10_000)
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    cluster.change_setting("pool.connections_per_shard", 32)
+    measure_idle(options.clients // 2, options.rounds)
+    measure_updates(options.clients, options)
+
+
+main()

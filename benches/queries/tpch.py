@@ -1,35 +1,28 @@
 #!/usr/bin/env python3
-"""Times the TPC-H queries of tests/compare/schemas/tpch.sql through a proxy and on one server.
+"""Time of the TPC-H queries of tests/compare/schemas/tpch.sql, relative to one server.
 
-    pip install pymysql tpchgen-cli && tpchgen-cli -s 0.1 --output-dir DIR
-    tpch.py PROXY_PORT PLAIN_PORT DIR
-
-The proxy is a quickstart (root, no password); the plain server has a user sb with password sb. Each query runs
-twice on each side, and the faster run counts. Results are compared, in any order.
-Under production_shape.sh, both sides take root with PASSWORD.
+Results are compared, in any order. Needs tpchgen-cli, from PyPI.
 """
-import os
 import pathlib
 import re
+import subprocess
 import sys
+import tempfile
 import time
 
-import pymysql
+from common import cluster, rounds
+from common.cluster import PLAIN, PROXY
 
-PASSWORD = os.environ.get("PASSWORD", "")
-PLAIN_LOGIN = ("root", PASSWORD) if PASSWORD else ("sb", "sb")
-SCRIPT = (pathlib.Path(__file__).parent.parent / "tests/compare/schemas/tpch.sql").read_text()
-SCHEMA, *QUERIES = re.split(r"^-- (Q\d+).*\n", re.sub(r"\{\{(.*?) //.*?\}\}", r"\1", SCRIPT, flags=re.S), flags=re.M)
+SCRIPT = (pathlib.Path(__file__).parents[2] / "tests/compare/schemas/tpch.sql").read_text()
+SCHEMA, *PARTS = re.split(r"^-- (Q\d+).*\n", re.sub(r"\{\{(.*?) //.*?\}\}", r"\1", SCRIPT, flags=re.S), flags=re.M)
+QUERIES = dict(zip(PARTS[::2], PARTS[1::2]))
 
 
-def load(port, user, password):
-    cursor = pymysql.connect(host="127.0.0.1", port=int(port), user=user, password=password, autocommit=True,
-                             ssl_disabled=True).cursor()
-    for text in ("drop database if exists tpch", "create database tpch character set utf8mb4", "use tpch"):
-        cursor.execute(text)
+def load(port, directory):
+    cursor = cluster.recreate(port, "tpch")
     for create, name in re.findall(r"^(CREATE TABLE (\w+) .*?);", SCHEMA, flags=re.S | re.M):
         cursor.execute(create)
-        rows = [line.split("|")[:-1] for line in open(f"{sys.argv[3]}/{name}.tbl")]
+        rows = [line.split("|")[:-1] for line in open(f"{directory}/{name}.tbl")]
         cursor.executemany(f"insert into {name} values ({', '.join(['%s'] * len(rows[0]))})", rows)
         cursor.execute(f"analyze table {name}")
     return cursor
@@ -38,18 +31,29 @@ def load(port, user, password):
 def timed(cursor, query):
     start, rows = time.perf_counter(), []
     for text in filter(str.strip, re.sub(r"^--.*", "", query, flags=re.M).split(";")):
-        cursor.execute(text)
-        rows += cursor.fetchall()
+        rows += cluster.rows(cursor, text)
     return time.perf_counter() - start, sorted(map(repr, rows))
 
 
-proxy, plain = load(sys.argv[1], "root", PASSWORD), load(sys.argv[2], *PLAIN_LOGIN)
-print(f"{'query':6} {'plain s':>8} {'proxy s':>8} {'ratio':>7}")
-ours, theirs = 0, 0
-for name, query in zip(QUERIES[::2], QUERIES[1::2]):
-    (a, result), (b, expected) = (min(timed(side, query) for _ in range(2)) for side in (proxy, plain))
+def run_both(name, proxy, plain):
+    (ours, result), (theirs, expected) = timed(proxy, QUERIES[name]), timed(plain, QUERIES[name])
     if result != expected:
         sys.exit(f"different results: {name}")
-    ours, theirs = ours + a, theirs + b
-    print(f"{name:6} {b:8.2f} {a:8.2f} {a / b:6.1f}x", flush=True)
-print(f"{'total':6} {theirs:8.2f} {ours:8.2f} {ours / theirs:6.2f}x")
+    return ours, theirs
+
+
+def main():
+    options = rounds.options(__doc__, scale=0.1)
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["tpchgen-cli", "-s", str(options.scale), "--output-dir", directory], check=True)
+        proxy, plain = load(PROXY, directory), load(PLAIN, directory)
+    times = []
+    for name in QUERIES:
+        run_both(name, proxy, plain)  # warms the caches
+        times.append(list(zip(*(run_both(name, proxy, plain) for _ in range(options.rounds)))))
+        rounds.compare(name, *times[-1], " s", 3)
+    ours, theirs = ([sum(in_round) for in_round in zip(*side)] for side in zip(*times))
+    rounds.compare("all queries: time relative to one server", ours, theirs, " s")
+
+
+main()

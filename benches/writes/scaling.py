@@ -1,87 +1,45 @@
 #!/usr/bin/env python3
-"""What a transaction costs a cluster, beside one server with the same replication settings.
+"""Throughput of a cluster relative to one server with the same replication settings, with capped CPUs.
 
-    benches/production_shape.sh mysql benches/write_cost.py 24400 24410 [SECONDS [ROUNDS [CASE...]]]
-
-Prints medians over alternating rounds: transactions per second, and CPU microseconds per transaction on the
-primaries and the proxy. "cost" is the primaries' CPU relative to the one server's, and "scale" the ratio of
-the rates. A case is one of bank_load.lua, or an oltp test of sysbench. See capped.py for the CPU caps.
+A case is one of common/bank.lua, or an oltp test of sysbench. Also prints the CPU time per transaction.
 """
-import argparse
-import contextlib
-import os
 import time
-from statistics import median
 
-import pymysql
+from common import bank, cluster, rounds, sysbench
+from common.cluster import PLAIN, PROXY
 
-import capped
-
-CASES = ["insert", "update", "local", "mixed", "transfer", "hot", "oltp_write_only", "oltp_read_write"]
-CLIENTS = int(os.environ.get("CLIENTS", 16))  # per primary
+CASES = ["insert", "update", "local", "mixed", "mixed30", "transfer", "hot", "oltp_read_write"]
 
 
-def workload(case):
-    if case.startswith("oltp"):
-        return [case, "--mysql-db=cost", "--table-size=20000", "--rand-type=uniform"]
-    return [capped.HERE / "bank_load.lua", "--mysql-db=cost", f"--case={case}"]
-
-
-def load_bank(port, sharded):
-    cursor = capped.recreate(port, "cost")
-    cursor.execute("create table account (id bigint primary key, balance bigint, name varchar(60))"
-                   + " shard by hash (id)" * sharded)
-    cursor.execute("create table entry (id bigint auto_increment primary key, account_id bigint, amount int,"
-                   " note varchar(60), key (account_id))" + " shard by hash (account_id)" * sharded)
-    cursor.executemany("insert into account values (%s, %s, %s)", [(i, 0, "name") for i in range(1, 20001)])
-
-
-def load(port, sharded):
-    load_bank(port, sharded)
-    if sharded:
-        with contextlib.suppress(pymysql.MySQLError):  # an earlier run's rule outlives its database
-            capped.connect(port).execute("create sharding rule for cost.sbtest1 hash (id)")
-    capped.sysbench(port, *workload("oltp_read_write"), "prepare")
-
-
-def run(case, seconds, port, servers, proxies=()):
-    arguments = [*workload(case), f"--threads={CLIENTS * len(servers)}", f"--time={seconds}"]
-    return capped.measure(port, arguments, servers, proxies)
+def report(case, ours, theirs):
+    rounds.compare(f"{case}: throughput relative to one server", [result.rate for result in ours],
+                   [result.rate for result in theirs], "/s", 0)
+    rounds.report("  CPU of the one server", (result.server_us for result in theirs), " µs", 0)
+    rounds.report("  CPU of the primaries", (result.server_us for result in ours), " µs", 0)
+    rounds.report("  CPU of the proxy", (result.proxy_us for result in ours), " µs", 0)
+    rounds.report("  retries", (result.retries for result in ours), digits=0)
 
 
 def main():
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("proxy", type=int)
-    parser.add_argument("plain", type=int)
-    parser.add_argument("seconds", type=int, nargs="?", default=5)
-    parser.add_argument("rounds", type=int, nargs="?", default=3)
-    parser.add_argument("cases", nargs="*", default=CASES)
-    options = parser.parse_args()
-    primaries = [primary.pid for primary in capped.primaries(options.proxy)]
-    plain = capped.pid_on(options.plain)
+    options = rounds.options(__doc__, seconds=4, cases=CASES)
+    primaries = [primary.pid for primary in cluster.primaries()]
+    plain = [cluster.pid_on(PLAIN)]
+    proxy = [cluster.pid_on(PROXY)]
+    for port in (PROXY, PLAIN):
+        bank.load(port)
+        tables = sysbench.prepare(port, "oltp", bank.ACCOUNTS)
 
     def run_both(case):
-        return (run(case, options.seconds, options.plain, [plain]),
-                run(case, options.seconds, options.proxy, primaries, [capped.pid_on(options.proxy)]))
+        workload = [case, *tables, "--rand-type=uniform"] if case.startswith("oltp") else bank.workload(case)
+        workload.append(f"--time={options.seconds}")
+        theirs = sysbench.measure(PLAIN, [*workload, bank.clients(plain)], plain)
+        return sysbench.measure(PROXY, [*workload, bank.clients(primaries)], primaries, proxy), theirs
 
-    load(options.proxy, True)
-    load(options.plain, False)
     run_both("transfer")  # opens the pools and warms the caches
     time.sleep(5)
-    capped.cap([*primaries, plain])
-    print(f"{'case':16} {'one server/s':>12} {'us':>6} {'cluster/s':>10} {'us':>6} {'proxy us':>9}"
-          f" {'cost':>6} {'scale':>6} {'retries':>8}")
-    scales = []
+    cluster.cap(primaries + plain)
     for case in options.cases:
-        rounds = [run_both(case) for _ in range(options.rounds)]
-        cost = median(cluster.server_us / one.server_us for one, cluster in rounds)
-        scale = median(cluster.rate / one.rate for one, cluster in rounds)
-        one, cluster = (capped.medians(side) for side in zip(*rounds))
-        print(f"{case:16} {one.rate:12.0f} {one.server_us:6.0f} {cluster.rate:10.0f} {cluster.server_us:6.0f}"
-              f" {cluster.proxy_us:9.0f} {cost:6.2f} {scale:6.2f} {cluster.retries:8.0f}", flush=True)
-        scales.append(f"{case} {scale:.2f}")
-    print(f"{len(primaries)} shards relative to one server:", *scales)
+        report(case, *zip(*(run_both(case) for _ in range(options.rounds))))
 
 
-if __name__ == "__main__":
-    main()
+main()

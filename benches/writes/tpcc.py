@@ -1,21 +1,17 @@
 #!/usr/bin/env python3
 """A workload derived from TPC-C on one server, and on the first 1, 2, ... shards of a cluster.
 
-    benches/production_shape.sh mysql benches/tpcc.py 24400 24410 [SECONDS [ROUNDS]]
-
-Each primary has WAREHOUSES (default 8) small warehouses, each with one client that never pauses. Prints
-medians over alternating rounds: transactions of all five kinds per second, the primaries' CPU microseconds
-for each, and the rate relative to one server and to one shard. See capped.py for the CPU caps.
+Each primary has eight small warehouses, each with one client that never pauses, and a capped CPU. The rate counts
+transactions of all five kinds.
 """
-import argparse
 import collections
 import itertools
-import os
+import pathlib
 import random
 
-import capped
+from common import cluster, rounds, sysbench
 
-WAREHOUSES = int(os.environ.get("WAREHOUSES", 8))
+WAREHOUSES = 8  # per primary
 ITEMS = 500
 DISTRICTS = 10  # per warehouse
 CUSTOMERS = 30  # per district
@@ -78,7 +74,7 @@ def rule(table, shards):
 
 
 def load(target):
-    cursor = capped.recreate(target.port, target.database)
+    cursor = cluster.recreate(target.port, target.database)
     for table, columns in TABLES.items():
         cursor.execute(f"create table {table} ({columns}) {rule(table, target.shards)}")
     for table, rows in initial_rows(WAREHOUSES * len(target.pids)).items():
@@ -90,36 +86,27 @@ def load(target):
 
 
 def run(target, seconds):
-    arguments = [capped.HERE / "tpcc.lua", f"--mysql-db={target.database}", f"--items={ITEMS}",
+    arguments = [pathlib.Path(__file__).with_suffix(".lua"), f"--mysql-db={target.database}", f"--items={ITEMS}",
                  f"--customers={CUSTOMERS}", f"--threads={WAREHOUSES * len(target.pids)}",
                  f"--time={seconds}"]
-    return capped.measure(target.port, arguments, target.pids)
+    return sysbench.measure(target.port, arguments, target.pids).rate
 
 
 def main():
-    parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("proxy", type=int)
-    parser.add_argument("plain", type=int)
-    parser.add_argument("seconds", type=int, nargs="?", default=4)
-    parser.add_argument("rounds", type=int, nargs="?", default=2)
-    options = parser.parse_args()
-    shards, _, pids = zip(*capped.primaries(options.proxy))
-    plain = capped.pid_on(options.plain)
-    targets = [Target("one server", options.plain, "tpcc", [], [plain])]
+    options = rounds.options(__doc__, seconds=4)
+    shards, _, pids = zip(*cluster.primaries())
+    plain = cluster.pid_on(cluster.PLAIN)
+    targets = [Target("one server", cluster.PLAIN, "tpcc", [], [plain])]
     for count in range(1, len(shards) + 1):
-        targets.append(Target(str(count), options.proxy, f"tpcc{count}", shards[:count], pids[:count]))
+        targets.append(Target(f"{count} shards", cluster.PROXY, f"tpcc{count}", shards[:count], pids[:count]))
     for target in targets:
         load(target)
     for target in targets:
         run(target, 1)  # opens the pools and warms the caches
-    capped.cap([*pids, plain])
-    rounds = [[run(target, options.seconds) for target in targets] for _ in range(options.rounds)]
-    results = [capped.medians(column) for column in zip(*rounds)]
-    print(f"{'shards':10} {'per second':>10} {'us':>7} {'to server':>10} {'to shard':>9} {'retries':>8}")
-    for target, result in zip(targets, results):
-        print(f"{target.name:10} {result.rate:10.1f} {result.server_us:7.0f}"
-              f" {result.rate / results[0].rate:10.2f} {result.rate / results[1].rate:9.2f}"
-              f" {result.retries:8.0f}")
+    cluster.cap([*pids, plain])
+    theirs, *ours = zip(*([run(target, options.seconds) for target in targets] for _ in range(options.rounds)))
+    for target, rates in zip(targets[1:], ours):
+        rounds.compare(f"{target.name}: throughput relative to one server", rates, theirs, "/s", 1)
 
 
 main()

@@ -16,7 +16,7 @@ import pymysql
 from . import PROXIES, connect, run, send
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[2] / "benches"))
-import capped
+from common import cluster
 
 ACCOUNTS = 200
 DEADLINE_S = 180
@@ -63,7 +63,7 @@ class Teller(threading.Thread):
 
 
 def restart_proxy(port, cleanup):
-    pid = int(capped.pid_on(port))
+    pid = int(cluster.pid_on(port))
     command = pathlib.Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1]
     os.kill(pid, signal.SIGKILL)
     time.sleep(1)
@@ -92,7 +92,7 @@ def main(_):
             wait_for_transfers(tellers)
             restart_proxy(port, cleanup)
         wait_for_transfers(tellers)
-        for primary in capped.primaries(PROXIES[0]):
+        for primary in cluster.primaries(PROXIES[0]):
             os.kill(int(primary.pid), signal.SIGKILL)
             time.sleep(1)
             wait_for_transfers(tellers)
