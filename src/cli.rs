@@ -255,10 +255,9 @@ pub(crate) fn print_line(text: &str) {
 
 /// Prints the version and the catalog formats of this build.
 pub(crate) fn compatibility() -> Result<()> {
-    let version = env!("CARGO_PKG_VERSION");
     let report = serde_json::json!({
-        "version": version,
-        "build": option_env!("SHARDWRIGHT_BUILD").filter(|b| !b.is_empty()).unwrap_or(version),
+        "version": env!("CARGO_PKG_VERSION"),
+        "build": *VERSION,
         "format": catalog::format::LATEST_FORMAT,
         "oldest_format": catalog::format::OLDEST_FORMAT,
     });

@@ -115,6 +115,7 @@ self-healing   46 kinds of fault on MariaDB and on MySQL 8.4, without a command 
 large-cluster  32 shards, 4 proxies and 2,000 tables: transfers through a failover and an ALTER
 size           every job on 10 million rows, and every pass through kills, on MariaDB and MySQL 8.4 (needs micromamba)
 endurance      two hours of mixed load and failovers, on MariaDB and MySQL 8.4 at once (needs micromamba)
+upgrade        a rolling upgrade from the previous release, on MariaDB and MySQL 8.4 (needs micromamba)
 migration      the migration guide on MySQL 8.4: replay, move, go back; with faults; with 300 tables (needs micromamba)
 stream         a plain replica and Debezium follow the change stream through faults; its cases; Canal
 stream-mysql   the same on MySQL 8.4, without Canal (needs micromamba)
@@ -133,7 +134,7 @@ mysql-8.4      the same
 mysql-9        the same"
 
 soak_part() {
-  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards
+  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards previous
   case $1 in
     sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
     transactions)
@@ -161,6 +162,10 @@ soak_part() {
       make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && cargo build --release &&
         mkdir -p "$logs" &&
         endurance mariadb --port 26400 | endurance mysql --port 26500 --mysql "$target/mysql-8.4" ;;
+    upgrade)
+      tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && previous=$(tests/previous_release.sh) &&
+        tests/upgrade.py "$previous" "$target/debug" &&
+        tests/upgrade.py "$previous" "$target/debug" --mysql "$target/mysql-8.4" ;;
     migration)
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 &&
         tests/migration.py "$target/debug" "$target/mysql-8.4" &&

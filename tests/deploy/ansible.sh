@@ -3,7 +3,7 @@
 #   lint            ansible-lint
 #   mysql, mariadb  --check, zones, a backup schedule and a restart of the servers, on two test hosts with that server
 #   upgrade         installs, upgrades and scales out four hosts, under transfers through HikariCP and haproxy
-# SHARDWRIGHT_PREVIOUS names a directory with the binaries to upgrade from.
+# SHARDWRIGHT_PREVIOUS names a directory with the binaries to upgrade from; the default is the previous release.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 PATH=$PATH:/usr/sbin
@@ -51,13 +51,8 @@ build_transfers() {
 }
 
 build_previous_package() {
-  local previous=${SHARDWRIGHT_PREVIOUS:-$tools/previous}
-  if [ -z "${SHARDWRIGHT_PREVIOUS:-}" ]; then
-    SHARDWRIGHT_BUILD=previous tests/run.sh build
-    install -D -t "$previous" "$current"/{shardwright,shardctl}
-    tests/run.sh build
-  fi
-  ! cmp -s "$previous/shardwright" "$current/shardwright" || fail "both builds are the same"
+  local previous
+  previous=${SHARDWRIGHT_PREVIOUS:-$(tests/previous_release.sh)}
   GZIP_LEVEL=1 BINARIES=$previous DIST=$tools/old deploy/package/build.sh >/dev/null
 }
 

@@ -2,7 +2,7 @@
 //! ids from it. See docs/decisions/auto-increment.md.
 
 use crate::command::Rejected;
-use crate::model::TableId;
+use crate::model::{Catalog, TableId};
 use crate::state::State;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -118,6 +118,25 @@ impl State {
         let start = (*next).max(at_least);
         *next = start.saturating_add(count);
         start..*next
+    }
+
+    /// Forgets the sequences of the tables that `next` drops. A table that only gets a new id keeps its old
+    /// sequence, because proxies use it until they have seen the change.
+    pub(crate) fn forget_dropped_sequences(&mut self, next: &Catalog) {
+        let tables = self.catalog.tables.values();
+        let gone = tables.filter(|table| !next.tables.contains_key(&table.name));
+        let mut dropped: BTreeSet<TableId> = gone.map(|table| table.id).collect();
+        if dropped.is_empty() {
+            return;
+        }
+        // A renamed table keeps its id.
+        for table in next.tables.values() {
+            dropped.remove(&table.id);
+        }
+        for table in dropped {
+            self.sequences.remove(&table.0);
+            self.holders.tables.remove(&table.0);
+        }
     }
 
     fn check_registered(&self, incarnation: u64) -> Result<(), Rejected> {

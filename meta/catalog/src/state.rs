@@ -363,6 +363,7 @@ impl State {
         if next.stream.is_none() {
             self.stream_error.clear();
         }
+        self.forget_dropped_sequences(&next);
         self.catalog = next;
         Ok(())
     }

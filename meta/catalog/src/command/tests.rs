@@ -114,6 +114,24 @@ fn a_group_is_dropped_with_its_last_table_and_its_id_is_not_reused() {
 }
 
 #[test]
+fn a_sequence_is_forgotten_only_with_its_table() {
+    let name = |table: &str| TableName::new("d", table);
+    let keeps_sequence = |effect: Effect| {
+        let mut state = crate::State {
+            catalog: create(&base(), "a"),
+            ..Default::default()
+        };
+        state.lease_ids(state.catalog.table("d", "a").unwrap().id, 0, 10);
+        state.forget_dropped_sequences(&finish(&state.catalog, "a", effect).unwrap());
+        !state.sequences.is_empty()
+    };
+    assert!(!keeps_sequence(Effect::DropTables(vec![name("a")])));
+    assert!(keeps_sequence(Effect::Rename(vec![(name("a"), name("b"))])));
+    let with_new_id = Effect::put_table(&table("a"));
+    assert!(keeps_sequence(with_new_id));
+}
+
+#[test]
 fn two_jobs_on_one_table_conflict() {
     let start = |db: &str, t: &str| start_job("x", TableName::new(db, t), vec![]);
     let c = base().apply(&start("d", "a")).unwrap();
