@@ -7,7 +7,6 @@ use crate::harness::bare_server::BareServer;
 use crate::harness::cluster::{Cluster, connect, connect_as, error_of};
 use crate::harness::temp_dir::TestDir;
 use crate::harness::wait::eventually;
-use crate::operation::dumps;
 use crate::schema_change::stored_objects::run;
 use catalog::{Change, Fence, State};
 use errors::number::{ER_DUP_ENTRY, ER_TABLEACCESS_DENIED_ERROR};
@@ -149,8 +148,14 @@ async fn encrypted_backup_is_restored_to_a_point_in_time() {
 /// Starts a server with a recorded shard's binlog, tables and accounts.
 fn start_shard(fixture: &Path, shard: &str) -> BareServer {
     let server = BareServer::start_with_files("stored-shard", &files_in(&fixture.join(shard)));
-    let dump = fs::read(fixture.join(format!("{shard}.sql"))).unwrap();
-    dumps::restore(server.port, "mysql", &dump);
+    let dump = fs::File::open(fixture.join(format!("{shard}.sql"))).unwrap();
+    // Without --comments, the client ends a trigger at the comment in its guard.
+    succeed(
+        Command::new("mariadb")
+            .args(["--no-defaults", "--comments", "--host=127.0.0.1"])
+            .args(["--user=root", &format!("--port={}", server.port), "mysql"])
+            .stdin(dump),
+    );
     server
 }
 
