@@ -166,6 +166,7 @@ class Cluster:
             lines.append(f'[[shards]]\nname = "{shard}"\nhost = "127.0.0.1"\nport = {self.ports[shard]}')
             lines.append(self.manager)
         config = self.directory / f"{name}.toml"
+        config.touch(mode=0o600)
         config.write_text("\n".join(lines))
         began = time.monotonic()
         self.spawn(name, binary, "proxy", "--config", config)

@@ -168,7 +168,8 @@ pub fn with_client_name(definition: &str, mode: LexMode, flavor: Flavor) -> Stri
 
 /// True if a body that a server stores has a call of USER() that [`with_client_name`] has not rewritten.
 pub fn lacks_client_name(stored: &str, mode: LexMode, flavor: Flavor) -> bool {
-    let text = stored.as_bytes();
+    // The guard asks for the proxy's account on purpose.
+    let text = &*trigger_guard::strip_bytes(stored.as_bytes());
     let tokens = Lexed::new(text, mode, flavor).unwrap_or_default().tokens;
     let mut calls = user_calls(Cursor::new(text, &tokens, mode));
     calls.any(|call| !text[..call.start].ends_with(AROUND_USER[0].as_bytes()))
@@ -274,6 +275,8 @@ mod tests {
         let stored = with_client_name(written, LexMode::default(), Flavor::default());
         assert!(lacks(written));
         assert!(!lacks(&stored));
+        let guarded = |body| [trigger_guard::START, body, trigger_guard::END].concat();
+        assert!(lacks(&guarded(written)) && !lacks(&guarded(&stored)));
         assert!(lacks(&format!("{stored}, NEW.other = USER()")));
         assert!(!lacks("SET NEW.user = CONCAT('user()', CURRENT_USER())"));
     }

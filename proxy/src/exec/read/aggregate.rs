@@ -5,10 +5,10 @@
 
 mod accumulator;
 mod conversion;
-mod decomposable;
 mod floating_point;
 mod group_concat;
 mod having;
+mod sum_avg_min_max;
 
 use self::accumulator::{Accumulator, Computed, GroupRow, INEXACT};
 use self::floating_point::DoubleAggregate;
@@ -74,7 +74,7 @@ impl<'a> Function<'a> {
                 let is_stored = fold.rounds(plan);
                 Box::new(DoubleAggregate::new(plan, column, layout, is_stored)?)
             }
-            _ => decomposable::accumulator(combine, at, layout)?,
+            _ => sum_avg_min_max::accumulator(combine, at, layout)?,
         };
         Some(Self {
             at: layout.index_of(at),
