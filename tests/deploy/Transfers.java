@@ -71,12 +71,19 @@ public class Transfers {
         isOpen = false;
         Thread.sleep(200);
       } catch (SQLException | InterruptedException error) {
-        // A draining proxy closes a connection between transactions, and the pool may hand it out once more.
-        boolean wasClosed = !isOpen && error instanceof SQLException e && e.getSQLState() != null
-            && e.getSQLState().startsWith("08") && !(e instanceof java.sql.SQLTransientConnectionException);
-        if (!wasClosed) broken.incrementAndGet();
-        System.out.println((wasClosed ? "reconnect: " : "BROKEN: ") + error.toString().replace('\n', ' '));
+        String outcome = outcome(error, isOpen);
+        if (outcome.equals("BROKEN")) broken.incrementAndGet();
+        System.out.println(outcome + ": " + error.toString().replace('\n', ' '));
       }
     }
+  }
+
+  static String outcome(Exception error, boolean isOpen) {
+    if (!(error instanceof SQLException e) || e.getSQLState() == null) return "BROKEN";
+    // A version with other undo triggers replaces them, which takes a moment without open transactions.
+    if (e.getErrorCode() == 1213 && e.getMessage().contains("could not set up the undo log")) return "rolled back";
+    // A draining proxy closes a connection between transactions, and the pool may hand it out once more.
+    boolean wasClosed = e.getSQLState().startsWith("08") && !(e instanceof java.sql.SQLTransientConnectionException);
+    return wasClosed && !isOpen ? "reconnect" : "BROKEN";
   }
 }
