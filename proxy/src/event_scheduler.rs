@@ -7,6 +7,7 @@ use crate::command::event_session;
 use crate::worker::Worker;
 use catalog::{Capability, ShardId, TableName};
 use futures_util::future::join_all;
+use peers::call::PollTask;
 use schema::event_runs::{self, Duty, EventRow};
 use shard::{ServerConn, ShardError};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +32,8 @@ pub(crate) async fn run(worker: Rc<Worker>) {
     let mut watched = BTreeMap::new();
     let mut running = BTreeMap::<TableName, JoinHandle<()>>::new();
     let mut next_search = Instant::now() + SEARCH_INTERVAL;
+    let peers = &worker.shared.peers;
+    let mut search = peers.shared_poll(PollTask::Events, SEARCH_INTERVAL);
     loop {
         let wake_at = if watched.is_empty() {
             next_search
@@ -42,8 +45,14 @@ pub(crate) async fn run(worker: Rc<Worker>) {
             .is_ok();
         let mut had_events = default_shards(&worker);
         had_events.retain(|shard| watched.contains_key(shard));
-        if has_changed || Instant::now() >= next_search {
+        let epoch = worker.catalog().epoch;
+        let is_search = has_changed || Instant::now() >= next_search;
+        if is_search {
             next_search = Instant::now() + SEARCH_INTERVAL;
+            if !has_changed && search.can_skip(epoch).await {
+                supervisor::succeeded();
+                continue;
+            }
             for shard in default_shards(&worker) {
                 watched.entry(shard).or_insert(None);
             }
@@ -57,6 +66,10 @@ pub(crate) async fn run(worker: Rc<Worker>) {
                 )
             });
         let polled = join_all(reads).await;
+        if is_search {
+            let has_no_events = polled.iter().all(|(_, poll)| matches!(poll, Ok(Ok(None))));
+            search.record(epoch, has_no_events);
+        }
         running.retain(|_, task| !task.is_finished());
         for (shard, poll) in polled {
             let (conn, due) = match poll {

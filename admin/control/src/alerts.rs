@@ -44,12 +44,12 @@ pub fn start(cluster: Arc<Cluster>, config: AlertsConfig) {
 }
 
 async fn evaluate(cluster: &Arc<Cluster>, config: &AlertsConfig, receivers: &[Receiver]) {
-    let mut evaluator = Evaluator::default();
+    // A condition should be seen several times before its alert fires.
+    let interval = Duration::from_secs((config.pending_period_s.get() / 3).clamp(1, 10));
+    let mut evaluator = Evaluator::new(cluster, interval);
     let mut outbox = Outbox::default();
     loop {
-        // A condition should be seen several times before its alert fires.
-        let interval_s = (config.pending_period_s.get() / 3).clamp(1, 10);
-        tokio::time::sleep(Duration::from_secs(interval_s)).await;
+        tokio::time::sleep(interval).await;
         let now_ms = now_ms();
         let conditions = evaluator.evaluate_conditions(cluster, config, now_ms);
         let (conditions, ()) = tokio::join!(conditions, cluster.proxies.fetch_inspection());

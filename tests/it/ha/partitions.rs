@@ -145,11 +145,14 @@ async fn with_replicas_partitions_change_under_load_and_despite_a_failover() {
     )
     .await;
     let _blocker = block_second_shard(&cluster).await;
-    let dropping = tokio::spawn(async move { error_of(&mut dba, DROP).await });
+    let dropping = tokio::spawn(async move { dba.query_drop(DROP).await });
     until_row_lock_waits(&cluster, "d", 1).await;
     cluster.kill_shard("s2");
-    let (_, text) = dropping.await.unwrap();
-    assert!(text.contains("continues in the background"), "{text}");
+    // A kill between two attempts at the locked row only makes the statement wait for the new primary.
+    if let Err(error) = dropping.await.unwrap() {
+        let text = error.to_string();
+        assert!(text.contains("continues in the background"), "{text}");
+    }
     assert_dropped(&cluster).await;
     cluster.stop();
 }

@@ -18,6 +18,7 @@ use stats::failures::FailureKind;
 use stats::history::{Selection, TimeRange};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Slow statements per minute that raise an alert.
 const SLOW_STATEMENTS_MIN: u64 = 60;
@@ -44,7 +45,6 @@ const FAILED_POLLS_MIN: u32 = 2;
 
 /// Evaluates alert conditions. Remembers unresponsive proxies, because a dead proxy soon disappears from the
 /// proxy list.
-#[derive(Default)]
 pub(super) struct Evaluator {
     /// By proxy name: the number of failed polls, and the time of the last in milliseconds since the Unix
     /// epoch.
@@ -57,6 +57,17 @@ pub(super) struct Evaluator {
 }
 
 impl Evaluator {
+    /// `interval` is the time between two evaluations.
+    pub(super) fn new(cluster: &Cluster, interval: Duration) -> Self {
+        Self {
+            silent: BTreeMap::new(),
+            responding: Vec::new(),
+            inspections: Inspections::default(),
+            servers: ServerWatch::new(cluster, interval),
+            instances: InstanceChecks::default(),
+        }
+    }
+
     /// Returns all current conditions, each with the time it must persist before its alert fires.
     pub(super) async fn evaluate_conditions(
         &mut self,
@@ -79,7 +90,7 @@ impl Evaluator {
         out.extend(overload(cluster));
         jobs(cluster, &mut out).await;
         backups(cluster, config, now_ms, &mut out).await;
-        out.extend(self.servers.conditions(cluster));
+        out.extend(self.servers.conditions(cluster).await);
         for t in &mut out {
             t.pending_ms += config.pending_period_s.get() * 1_000;
         }

@@ -18,6 +18,10 @@ pub enum PollTask {
     SchemaDrift,
     /// The inspection that raises alerts.
     Inspection,
+    /// The search for shortages and failed events.
+    Capacity,
+    /// The search for interpreted events.
+    Events,
 }
 
 /// Asks whether a proxy's latest poll makes the caller's unnecessary.
