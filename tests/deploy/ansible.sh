@@ -144,7 +144,7 @@ start_transfers() {
   # The example in the manual, with the addresses of the test hosts.
   # shellcheck disable=SC2016
   sed -n '/^```haproxy/,/^```$/{/```/d;p}' docs/guides/install.md |
-    sed "s/10\.0\.0\./10.77.0./; s/:3306/:3307/; s|/etc/haproxy/shardwright-ca.pem|$secrets/ca.pem|" \
+    sed "s/10\.0\.0\./10.77.0./; s|/etc/haproxy/shardwright-ca.pem|$secrets/ca.pem|" \
       >"$work/haproxy.cfg"
   echo "  server proxy4 10.77.0.4:3307" >>"$work/haproxy.cfg"
   haproxy -db -f "$work/haproxy.cfg" >"$logs/haproxy.log" 2>&1 &
