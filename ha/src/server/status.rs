@@ -4,7 +4,9 @@ use super::{ReplicationConn, lossy_settings};
 use crate::observation::{
     BusyReceiver, COORDINATOR_STOPPED, ReceiverState, ServerStatus, SourceStatus, StrandedCommits,
 };
-use errors::number::{ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE};
+use errors::number::{
+    ER_NO_BINARY_LOGGING, ER_SPECIFIC_ACCESS_DENIED_ERROR, ER_UNKNOWN_SYSTEM_VARIABLE,
+};
 use errors::redaction::log_message_without_values;
 use instance::{InstanceError, NamedValues, parse_gtids};
 use shard::{GtidSet, TermMarker};
@@ -31,6 +33,8 @@ const SELECTED_VARIABLES: [&str; 13] = [
 ];
 const MYSQL_VARIABLES: [&str; 3] = ["super_read_only", "server_uuid", "binlog_error_action"];
 const MARIADB_VARIABLES: [&str; 1] = ["replica_run_triggers_for_rbr"];
+/// [`shard::semi_sync::BINLOG_CHECK`] as a column, which saves each probe a statement.
+const BINLOG_CHECK: &str = "BINLOG_GTID_POS('none', 4) IS NULL AS binlog_check, ";
 const COUNTERS: &str = "SHOW GLOBAL STATUS LIKE 'Rpl\\_semi\\_sync%'";
 
 pub(super) fn text<'v>(values: &'v NamedValues, name: &str) -> &'v str {
@@ -91,7 +95,8 @@ impl ReplicationConn {
         }
     }
 
-    /// Reads the probe's variables and then, as `gtids`, the applied transactions.
+    /// Reads the probe's variables and then, as `gtids`, the applied transactions. `log_bin` is also off if
+    /// MariaDB has closed its binlog.
     async fn probed_variables(&mut self) -> Result<NamedValues, InstanceError> {
         let mut names = SELECTED_VARIABLES.to_vec();
         if self.mariadb {
@@ -104,9 +109,16 @@ impl ReplicationConn {
             list += &format!("@@global.{} AS {name}, ", self.in_dialect(name));
         }
         let executed = self.executed_column();
-        match self.rows(&format!("SELECT {list}{executed} LIMIT 1")).await {
+        let select = |check: &str| format!("SELECT {list}{check}{executed} LIMIT 1");
+        let check = if self.mariadb { BINLOG_CHECK } else { "" };
+        match self.rows(&select(check)).await {
             // MySQL may lack a semi-sync plugin.
             Err(error) if error.code() == Some(ER_UNKNOWN_SYSTEM_VARIABLE) => {}
+            Err(error) if error.code() == Some(ER_NO_BINARY_LOGGING) => {
+                let mut variables = self.rows(&select("")).await?.pop().unwrap_or_default();
+                variables.insert("log_bin".into(), "OFF".into());
+                return Ok(variables);
+            }
             rows => return Ok(rows?.pop().unwrap_or_default()),
         }
         let mut variables = self.variables(VARIABLES).await?;
@@ -206,9 +218,8 @@ impl ReplicationConn {
         let marker =
             TermMarker::from_timeout_ms(number(&variables, "rpl_semi_sync_source_timeout"));
         let is_fresh = marker == TermMarker::None && waiting_commits == 0 && slow_commit.is_none();
-        let is_binlog_closed = !is_on(&variables, "log_bin")
-            || self.has_closed_binlog().await?
-            || self.filters_binlog(is_fresh).await?;
+        let is_binlog_closed =
+            !is_on(&variables, "log_bin") || self.filters_binlog(is_fresh).await?;
         Ok(ServerStatus {
             version: self.version.clone(),
             identity: text(&variables, self.identity_variable()).to_string(),
