@@ -10,6 +10,8 @@ cores=$(nproc)
 threads=${THREADS:-$((cores > 4 ? 12 : cores * 3))}
 # One set of features for all tiers: each other set is another build.
 packages=(--workspace --all-features)
+# With RELEASE=1, the end-to-end tests use a release build: it takes longer, but long runs end sooner.
+end_to_end="${RELEASE:+--release} --test it"
 # These need a download.
 no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications:: --skip backups::external_tools)
 
@@ -57,12 +59,17 @@ run() {
   return "$status"
 }
 
+build_release() { cargo build --release "${packages[@]}" --bins --test it; }
+
+# run_optimized NAME HARNESS_OPTION...
+run_optimized() { build_release && run "$1" "--release --test it" "${@:2}"; }
+
 # on_mysql VERSION FILTER...
 on_mysql() {
   # Idle MySQL clusters use so much CPU that more of them at once finish later.
   local threads=${THREADS:-$((threads < cores ? threads : cores))}
   tests/servers/mysql.sh get "$target/mysql-$1" "$1" &&
-    SHARDWRIGHT_MYSQL=$target/mysql-$1 run "mysql-$1" "--test it" "${@:2}"
+    SHARDWRIGHT_MYSQL=$target/mysql-$1 run "mysql-$1" "$end_to_end" "${@:2}"
 }
 
 # change_stream OPTION...
@@ -134,32 +141,32 @@ mysql-8.4      the same
 mysql-9        the same"
 
 soak_part() {
-  local it="--release --test it" threads=${THREADS:-$((cores * 2))} shards previous
+  local threads=${THREADS:-$((cores * 2))} shards previous
   case $1 in
-    sql) run "$1" "--test it" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
+    sql) run "$1" "$end_to_end" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
     transactions)
-      run "$1" "$it" atomic:: ordinary_schemas:: \
+      run_optimized "$1" atomic:: ordinary_schemas:: \
         --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     payments) payments mariadb && payments mysql ;;
     batch) large_transactions mariadb && large_transactions mysql ;;
     procedures) stored_programs mariadb && stored_programs mysql ;;
-    commit-steps) run "$1" "$it" atomic::steps --show-output ;;
-    tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run "$1" "$it" atomic::tpcc atomic::network time_to_resolve --show-output ;;
+    commit-steps) run_optimized "$1" atomic::steps --show-output ;;
+    tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run_optimized "$1" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.
-    reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "--test it" reshard:: ;;
-    failover) threads=${THREADS:-1} run "$1" "--test it" ha:: --skip random_faults --show-output ;;
+    reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "$end_to_end" reshard:: ;;
+    failover) threads=${THREADS:-1} run "$1" "$end_to_end" ha:: --skip random_faults --show-output ;;
     failover-mysql) THREADS=${THREADS:-1} SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
     self-healing) on_mysql 8.4 ha::faults::random_faults mysql::faults --show-output ;;
     large-cluster)
       make install-test-tools && cargo build --profile quickstart &&
         tests/large_cluster.py "$target/quickstart" ;;
     size)
-      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && cargo build --release &&
+      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && build_release &&
         tests/size.py "$target/release" interruptions &&
         tests/size.py "$target/release" jobs --rows 10000000 &&
         tests/size.py "$target/release" jobs --rows 10000000 --mysql "$target/mysql-8.4" ;;
     endurance)
-      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && cargo build --release &&
+      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && build_release &&
         mkdir -p "$logs" &&
         endurance mariadb --port 26400 | endurance mysql --port 26500 --mysql "$target/mysql-8.4" ;;
     upgrade)
@@ -179,19 +186,19 @@ soak_part() {
       [ -x "$target/minio/bin/minio" ] ||
         micromamba create --yes --quiet --prefix "$target/minio" --channel conda-forge minio-server || return
       threads=${THREADS:-1}
-      SHARDWRIGHT_MINIO=$target/minio/bin/minio run backup "--test it" backups:: --skip mysql:: &&
+      SHARDWRIGHT_MINIO=$target/minio/bin/minio run backup "$end_to_end" backups:: --skip mysql:: &&
         SHARDWRIGHT_TRANSACTION_MODE=xa SHARDWRIGHT_TRANSACTIONS__XA_WITH_REPLICAS=true \
-          run backup-xa "--test it" backups::point_in_time &&
+          run backup-xa "$end_to_end" backups::point_in_time &&
         on_mysql 8.4 mysql::backups ;;
     simulation)
-      SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "--test it" sim:: ;;
+      SHARDWRIGHT_SEEDS=${SHARDWRIGHT_SEEDS:-10000} run "$1" "--test simulation" && run metadata "$end_to_end" sim:: ;;
     postgres)
-      run "$1" "--test it" postgres:: --skip mysql:: --show-output && on_mysql 8.4 mysql::postgres --show-output ;;
+      run "$1" "$end_to_end" postgres:: --skip mysql:: --show-output && on_mysql 8.4 mysql::postgres --show-output ;;
     compare)
       tests/compare/benchmarks.sh "$target/benchmarks" || return
       for shards in 1 2 4 7; do
         SHARDWRIGHT_COMPARE=$shards SHARDWRIGHT_BENCHMARKS=$target/benchmarks \
-          run "compare-$shards" "--test it" schemas:: --show-output || return
+          run "compare-$shards" "$end_to_end" schemas:: --show-output || return
       done ;;
     gather | repartition) (
       # These are never pipelined, so repeating each read would show nothing new.
@@ -200,7 +207,7 @@ soak_part() {
       [ "$1" = gather ] || export SHARDWRIGHT_RANDOM_SEEDS=1..4 SHARDWRIGHT_RANDOM_STATEMENTS=2000
       # A repartition locks all rows that it reads, and is meant for statements that need most of them.
       [ "$1" != gather ] || local locking=locking:: mysql_locking=mysql::locks
-      run "$1" "--test it" ${locking:-} $(grep '^[a-z]' tests/forced_plan.txt) &&
+      run "$1" "$end_to_end" ${locking:-} $(grep '^[a-z]' tests/forced_plan.txt) &&
         THREADS=1 on_mysql 8.4 ${mysql_locking:-} mysql::corpora || exit
       # Its random statements run under every plan anyway.
       unset SHARDWRIGHT_FORCE_PLAN
@@ -210,9 +217,9 @@ soak_part() {
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 || return
       export SHARDWRIGHT_APPLICATIONS=$target/applications
       # In compensating, MediaWiki cannot write its MyISAM table, and Gitea's many schema changes take too long.
-      SHARDWRIGHT_MYSQL=$target/mysql-8.4 run applications "--test it" applications:: &&
+      SHARDWRIGHT_MYSQL=$target/mysql-8.4 run applications "$end_to_end" applications:: &&
         SHARDWRIGHT_TRANSACTION_MODE=compensating \
-          run applications-compensating "--test it" applications::django applications::dump ;;
+          run applications-compensating "$end_to_end" applications::django applications::dump ;;
     package) make install-package-test-tools && tests/deploy/package.sh ;;
     ansible) make install-package-test-tools && tests/deploy/ansible.sh ;;
     helm) make install-image-tools && tests/deploy/helm/run.sh ;;
@@ -281,6 +288,7 @@ case $1 in
     for part in $chosen; do
       part_names | grep -qxF -- "$part" || { printf 'There is no part %s. The parts are:\n%s\n' "$part" "$parts" >&2; exit 2; }
     done
+    [ -z "${RELEASE:-}" ] || build_release
     for part in ${chosen:-$(part_names)}; do
       if [ -z "$chosen" ] && has_passed "$part"; then
         echo "$part: has passed on $commit"
