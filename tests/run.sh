@@ -12,6 +12,8 @@ threads=${THREADS:-$((cores > 4 ? 12 : cores * 3))}
 packages=(--workspace --all-features)
 # With RELEASE=1, the end-to-end tests use a release build: it takes longer, but long runs end sooner.
 end_to_end="${RELEASE:+--release} --test it"
+binaries=$target/debug
+[ -z "${RELEASE:-}" ] || binaries=$target/release
 # These need a download.
 no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications:: --skip backups::external_tools)
 
@@ -76,30 +78,30 @@ on_mysql() {
 change_stream() {
   local debezium=(--debezium "$target/applications/debezium")
   make install-stream-tools && tests/applications/install.sh "$target/applications" debezium &&
-    tests/change_stream.py "$target/debug" "$@" "${debezium[@]}" &&
-    tests/change_stream.py "$target/debug" "$@" "${debezium[@]}" --only incremental &&
-    tests/change_stream.py "$target/debug" "$@" --only cases
+    tests/change_stream.py "$binaries" "$@" "${debezium[@]}" &&
+    tests/change_stream.py "$binaries" "$@" "${debezium[@]}" --only incremental &&
+    tests/change_stream.py "$binaries" "$@" --only cases
 }
 
 canal() {
   tests/applications/install.sh "$target/applications" canal &&
-    tests/change_stream.py "$target/debug" --canal "$target/applications/canal" --only canal
+    tests/change_stream.py "$binaries" --canal "$target/applications/canal" --only canal
 }
 
 # payments FLAVOR
-payments() { BIN=$target/debug SHARDS=2 benches/production_shape.sh "$1" tests/payments.py 24400 24401; }
+payments() { BIN=$binaries SHARDS=2 benches/production_shape.sh "$1" tests/payments.py 24400 24401; }
 
 # stored_programs FLAVOR. MySQL needs performance_schema to show cross-shard deadlocks.
 stored_programs() {
   for part in freeradius server_suites faults; do
-    BIN=$target/debug SHARDS=2 SERVER_OPTIONS=--performance-schema=ON benches/production_shape.sh "$1" \
+    BIN=$binaries SHARDS=2 SERVER_OPTIONS=--performance-schema=ON benches/production_shape.sh "$1" \
       env PYTHONPATH=tests python3 -m stored_programs $part || return
   done
 }
 
 # large_transactions FLAVOR
 large_transactions() {
-  BIN=$target/debug SHARDS=2 benches/production_shape.sh "$1" tests/large_transactions.py 24400 24401
+  BIN=$binaries SHARDS=2 benches/production_shape.sh "$1" tests/large_transactions.py 24400 24401
 }
 
 # endurance FLAVOR OPTION...: prints to standard error, so that a pipeline can run two at once.
@@ -171,14 +173,14 @@ soak_part() {
         endurance mariadb --port 26400 | endurance mysql --port 26500 --mysql "$target/mysql-8.4" ;;
     upgrade)
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && previous=$(tests/previous_release.sh) &&
-        tests/upgrade.py "$previous" "$target/debug" &&
-        tests/upgrade.py "$previous" "$target/debug" --mysql "$target/mysql-8.4" ;;
+        tests/upgrade.py "$previous" "$binaries" &&
+        tests/upgrade.py "$previous" "$binaries" --mysql "$target/mysql-8.4" ;;
     migration)
       tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 &&
-        tests/migration.py "$target/debug" "$target/mysql-8.4" &&
-        tests/migration_faults.py "$target/debug" "$target/mysql-8.4" &&
-        tests/cutover_outcomes.py "$target/debug" "$target/mysql-8.4" &&
-        tests/migration_large.py "$target/debug" "$target/mysql-8.4" ;;
+        tests/migration.py "$binaries" "$target/mysql-8.4" &&
+        tests/migration_faults.py "$binaries" "$target/mysql-8.4" &&
+        tests/cutover_outcomes.py "$binaries" "$target/mysql-8.4" &&
+        tests/migration_large.py "$binaries" "$target/mysql-8.4" ;;
     stream) change_stream && canal ;;
     stream-mysql) tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && change_stream --mysql "$target/mysql-8.4" ;;
     backup)
@@ -221,8 +223,8 @@ soak_part() {
         SHARDWRIGHT_TRANSACTION_MODE=compensating \
           run applications-compensating "$end_to_end" applications::django applications::dump ;;
     package) make install-package-test-tools && tests/deploy/package.sh ;;
-    ansible) make install-package-test-tools && tests/deploy/ansible.sh ;;
-    helm) make install-image-tools && tests/deploy/helm/run.sh ;;
+    ansible) make install-package-test-tools && BINARIES=${BINARIES:-$binaries} tests/deploy/ansible.sh ;;
+    helm) make install-image-tools && BINARIES=${BINARIES:-$binaries} tests/deploy/helm/run.sh ;;
     mysql-*) on_mysql "${1#mysql-}" mysql:: --skip mysql::faults ;;
   esac
 }
