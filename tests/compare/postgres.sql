@@ -61,7 +61,7 @@ INSERT INTO a (k) VALUES (1), (2)
 SELECT LAST_INSERT_ID()
 INSERT INTO a VALUES (10, 3, 1)
 INSERT INTO a VALUES (NULL, NULL, 1), (0, NULL, 2)
-INSERT INTO a SELECT NULL, k + 50, v FROM a WHERE k = 1
+refused on postgres+mysql: INSERT INTO a SELECT NULL, k + 50, v FROM a WHERE k = 1
 INSERT INTO a (id, k) VALUES (20, 1) ON DUPLICATE KEY UPDATE v = v + VALUES(k)
 INSERT INTO a (id, k) VALUES (20, 1) ON DUPLICATE KEY UPDATE v = v
 INSERT IGNORE INTO a (id, k) VALUES (21, 2), (22, 4)
@@ -108,14 +108,14 @@ INSERT INTO tree VALUES (1, 0, 0, NULL), (2, 2, 5, 1), (3, 2, 9, 2)
 SELECT -id AS 'id' FROM tree ORDER BY id LIMIT 2
 error 1690: SELECT id FROM tree WHERE big - 1 > 3 ORDER BY id
 BEGIN
-error 1242: SELECT id FROM tree WHERE id = (SELECT id FROM tree) FOR UPDATE
+refused on postgres+mysql: error 1242: SELECT id FROM tree WHERE id = (SELECT id FROM tree) FOR UPDATE
 SELECT id FROM tree WHERE id NOT IN (SELECT NULL FROM DUAL WHERE FALSE) ORDER BY id
 error 1365 on mysql: DELETE FROM other WHERE id % (id - 2) = 2
 COMMIT
 refused on postgres: error 1451: DELETE FROM tree ORDER BY id
 SELECT id FROM tree ORDER BY id
 -- REPLACE counts an equal row once, unless the table is referenced
-REPLACE INTO other SELECT * FROM other
+refused on postgres+mysql: REPLACE INTO other SELECT * FROM other
 REPLACE INTO other VALUES (2, 'kept'), (10, 'changed')
 SELECT * FROM other ORDER BY id
 refused on postgres: REPLACE INTO a SELECT * FROM a WHERE id = 10

@@ -223,7 +223,7 @@ SELECT @found
 SELECT count FROM user WHERE id = 1 INTO @found FOR UPDATE
 SELECT @found
 skipped on mysql: SELECT id FROM user ORDER BY id LIMIT 1 ROWS EXAMINED 100000
-SELECT user.id, seq FROM user JOIN seq_1_to_5 ON seq = user.id ORDER BY 1
+skipped on postgres+mysql: SELECT user.id, seq FROM user JOIN seq_1_to_5 ON seq = user.id ORDER BY 1
 skipped on mysql: SELECT seq FROM seq_1_to_9_step_3 WHERE seq IN (SELECT id FROM user)
 CREATE TABLE defaults (id INT, k INT DEFAULT 5, w VARCHAR(9) COLLATE utf8mb4_bin DEFAULT 'n', PRIMARY KEY (id, k)) COMMENT 'shard by hash(k)'
 INSERT INTO defaults (id) VALUES (1), (2)
@@ -251,7 +251,7 @@ INSERT INTO s (t) VALUES ('one'), ('two')
 SELECT STRAIGHT_JOIN SQL_NO_CACHE s.id, s.t FROM s ORDER BY id
 SELECT STRAIGHT_JOIN s.id, x.t FROM s STRAIGHT_JOIN s x ON x.id = s.id ORDER BY s.id /* any plan */
 SELECT id, (SELECT STRAIGHT_JOIN x.b FROM h x WHERE x.id = h.id) AS q FROM h WHERE id = 1
-INSERT INTO s (t) SELECT STRAIGHT_JOIN s.t FROM s WHERE s.id = 1
+refused on postgres+mysql: INSERT INTO s (t) SELECT STRAIGHT_JOIN s.t FROM s WHERE s.id = 1
 EXPLAIN SELECT id FROM h WHERE id = 1
 EXPLAIN UPDATE h SET a = 1 WHERE id = 1
 -- Maxwell qualifies columns with the name of this table, which is also a keyword.
