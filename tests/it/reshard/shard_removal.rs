@@ -158,6 +158,8 @@ async fn assert_works_without_shard(cluster: &Cluster, c: &mut Conn) {
         let names: Option<String> = c.query_first(NAMES).await.unwrap();
         assert_eq!(names.as_deref(), Some("Riga,Roma,Oslo"));
     }
+    let moved: Option<u32> = c.query_first("CALL count_one()").await.unwrap();
+    assert_eq!(moved, Some(3));
     // The database whose default shard was removed has a new one.
     run(
         c,
@@ -249,16 +251,8 @@ async fn shard_is_removed_under_load_and_stays_removed_after_restart() {
         &["shard", "remove", "s3", "--yes"],
         "still has rows of",
     );
-    // The procedure would no longer find its table on its shard.
-    refused(&cluster, &DRAIN, "procedure home.count_one uses home.one");
-    run(
-        &mut c,
-        &[
-            "DROP PROCEDURE count_one",
-            "CREATE PROCEDURE alone() SELECT 1",
-        ],
-    )
-    .await;
+    // Unlike count_one, it uses no table that it could follow.
+    run(&mut c, &["CREATE PROCEDURE alone() SELECT 1"]).await;
     refused(&cluster, &DRAIN, "procedure home.alone");
     run(&mut c, &["DROP PROCEDURE alone"]).await;
 
