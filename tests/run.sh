@@ -14,6 +14,9 @@ packages=(--workspace --all-features)
 end_to_end="${RELEASE:+--release} --test it"
 binaries=$target/debug
 [ -z "${RELEASE:-}" ] || binaries=$target/release
+# For the parts that a debug build is too slow for.
+optimized=$target/quickstart
+[ -z "${RELEASE:-}" ] || optimized=$target/release
 # These need a download.
 no_downloads=(--skip mysql:: --skip schemas::benchmarks --skip applications:: --skip backups::external_tools)
 
@@ -62,9 +65,10 @@ run() {
 }
 
 build_release() { cargo build --release "${packages[@]}" --bins --test it; }
+build_optimized() { [ -n "${RELEASE:-}" ] || cargo build --profile quickstart; }
 
-# run_optimized NAME HARNESS_OPTION...
-run_optimized() { build_release && run "$1" "--release --test it" "${@:2}"; }
+# run_in_release NAME HARNESS_OPTION...
+run_in_release() { build_release && run "$1" "--release --test it" "${@:2}"; }
 
 # on_mysql VERSION FILTER...
 on_mysql() {
@@ -106,7 +110,7 @@ large_transactions() {
 
 # endurance FLAVOR OPTION...: prints to standard error, so that a pipeline can run two at once.
 endurance() {
-  tests/endurance.py "$target/release" "${@:2}" 2>&1 | tee "$logs/endurance-$1.out" | sed -u "s/^/$1: /" >&2
+  tests/endurance.py "$optimized" "${@:2}" 2>&1 | tee "$logs/endurance-$1.out" | sed -u "s/^/$1: /" >&2
 }
 
 parts="\
@@ -147,28 +151,26 @@ soak_part() {
   case $1 in
     sql) run "$1" "$end_to_end" "${no_downloads[@]}" --skip atomic:: --skip reshard:: --skip ha:: --skip backups:: --skip postgres:: ;;
     transactions)
-      run_optimized "$1" atomic:: ordinary_schemas:: \
+      run_in_release "$1" atomic:: ordinary_schemas:: \
         --skip atomic::steps --skip atomic::tpcc --skip atomic::network --skip time_to_resolve ;;
     payments) payments mariadb && payments mysql ;;
     batch) large_transactions mariadb && large_transactions mysql ;;
     procedures) stored_programs mariadb && stored_programs mysql ;;
-    commit-steps) run_optimized "$1" atomic::steps --show-output ;;
-    tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run_optimized "$1" atomic::tpcc atomic::network time_to_resolve --show-output ;;
+    commit-steps) run_in_release "$1" atomic::steps --show-output ;;
+    tpcc) SHARDWRIGHT_ATOMIC_ROUNDS=25 run_in_release "$1" atomic::tpcc atomic::network time_to_resolve --show-output ;;
     # A core each, and a disk that slows the writers down, so that resharding catches up with them.
     reshard) threads=${THREADS:-$cores} SHARDWRIGHT_TEST_DIR=$target/tmp run "$1" "$end_to_end" reshard:: ;;
     failover) threads=${THREADS:-1} run "$1" "$end_to_end" ha:: --skip random_faults --show-output ;;
     failover-mysql) THREADS=${THREADS:-1} SHARDWRIGHT_FAILOVERS=${SHARDWRIGHT_FAILOVERS:-30} on_mysql 8.4 mysql::failover --show-output ;;
     self-healing) on_mysql 8.4 ha::faults::random_faults mysql::faults --show-output ;;
-    large-cluster)
-      make install-test-tools && cargo build --profile quickstart &&
-        tests/large_cluster.py "$target/quickstart" ;;
+    large-cluster) make install-test-tools && build_optimized && tests/large_cluster.py "$optimized" ;;
     size)
-      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && build_release &&
-        tests/size.py "$target/release" interruptions &&
-        tests/size.py "$target/release" jobs --rows 10000000 &&
-        tests/size.py "$target/release" jobs --rows 10000000 --mysql "$target/mysql-8.4" ;;
+      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && build_optimized &&
+        tests/size.py "$optimized" interruptions &&
+        tests/size.py "$optimized" jobs --rows 10000000 &&
+        tests/size.py "$optimized" jobs --rows 10000000 --mysql "$target/mysql-8.4" ;;
     endurance)
-      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && build_release &&
+      make install-test-tools && tests/servers/mysql.sh get "$target/mysql-8.4" 8.4 && build_optimized &&
         mkdir -p "$logs" &&
         endurance mariadb --port 26400 | endurance mysql --port 26500 --mysql "$target/mysql-8.4" ;;
     upgrade)
