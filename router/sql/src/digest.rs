@@ -1,8 +1,10 @@
 //! Digest text: a normalized statement without values, as shown in statistics and the slow log.
 //!
 //! Statements that differ only in literals, whitespace, comments, keyword case or the length of a value list
-//! have the same digest text. It never contains any part of a literal.
+//! have the same digest text. It never contains any part of a literal, or a password that lacks its quotes.
 
+use crate::LexMode;
+use crate::cursor::Cursor;
 use crate::lexer::{Op, Token, TokenKind};
 use crate::name_case::stored_name;
 
@@ -93,10 +95,42 @@ fn keyword(word: &[u8]) -> Option<&'static str> {
     found.ok().map(|at| KEYWORDS[at])
 }
 
+/// Returns the index of the token at which an account statement should have a quoted password, but does not.
+fn unquoted_password(text: &[u8], tokens: &[Token]) -> Option<usize> {
+    const BEGINNINGS: [&[&str]; 5] = [
+        &["CREATE", "USER"],
+        &["CREATE", "OR", "REPLACE", "USER"],
+        &["ALTER", "USER"],
+        &["SET", "PASSWORD"],
+        &["GRANT"],
+    ];
+    let mut cursor = Cursor::new(text, tokens, LexMode::default());
+    BEGINNINGS.iter().find(|words| cursor.eat_all(words))?;
+    loop {
+        let is_in_call = cursor.is_word("PASSWORD") && cursor.is_op_at(1, Op::LParen);
+        let precedes_password =
+            is_in_call || cursor.is_any(&["BY", "REPLACE", "USING"]) || cursor.is_op(Op::Eq);
+        cursor.index += if is_in_call { 2 } else { 1 };
+        let is_quoted = matches!(
+            cursor.peek()?.kind,
+            TokenKind::Str | TokenKind::Hex | TokenKind::Param
+        );
+        if precedes_password && !is_quoted && !cursor.is_any(&["PASSWORD", "RANDOM"]) {
+            return Some(cursor.index);
+        }
+    }
+}
+
 /// Returns the digest text of a tokenized statement. The text may be too long to display in full.
 pub fn digest_text(text: &[u8], tokens: &[Token]) -> String {
     let mut out = Writer::default();
+    let password = unquoted_password(text, tokens);
     for (i, token) in tokens.iter().enumerate() {
+        // Without quotes, the end of a password cannot be told.
+        if password == Some(i) {
+            out.word("? ...");
+            break;
+        }
         let last = i + 1 == tokens.len();
         if last && token.kind == TokenKind::Op(Op::Semicolon) {
             break;
@@ -219,7 +253,7 @@ fn name(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Flavor, LexMode, Lexed};
+    use crate::{Flavor, Lexed};
 
     fn digest(text: impl AsRef<[u8]>) -> String {
         let text = text.as_ref();
@@ -263,6 +297,29 @@ mod tests {
             ),
         ] {
             assert_eq!(digest(sql), expected);
+        }
+    }
+
+    #[test]
+    fn a_password_without_quotes_is_hidden() {
+        for (start, password) in [
+            ("CREATE USER a IDENTIFIED BY ", "secret"),
+            ("CREATE OR REPLACE USER a IDENTIFED BY ", "`secret`"),
+            ("ALTER USER a IDENTIFIED BY ? REPLACE ", "12-secret"),
+            ("GRANT USAGE ON t TO a IDENTIFIED BY ", "top secret"),
+            ("SET PASSWORD FOR a = ", "secret"),
+            ("SET PASSWORD = PASSWORD(", "secret)"),
+        ] {
+            assert_eq!(
+                digest(format!("{start}{password}")),
+                format!("{start}? ...")
+            );
+        }
+        for unchanged in [
+            "CREATE USER a IDENTIFIED BY RANDOM PASSWORD, b IDENTIFIED BY ? PASSWORD EXPIRE",
+            "CREATE VIEW user AS SELECT a FROM t WHERE password = b GROUP BY a",
+        ] {
+            assert_eq!(digest(unchanged), unchanged);
         }
     }
 
