@@ -15,8 +15,8 @@ use catalog::{ShardId, ShardProgress};
 use errors::DdlError;
 use errors::number::{
     ER_BAD_TABLE_ERROR, ER_DB_CREATE_EXISTS, ER_DBACCESS_DENIED_ERROR, ER_EVENT_ALREADY_EXISTS,
-    ER_EVENT_DOES_NOT_EXIST, ER_FILE_NOT_FOUND, ER_NO_SUCH_TABLE, ER_SP_ALREADY_EXISTS,
-    ER_SP_DOES_NOT_EXIST, ER_TABLE_EXISTS_ERROR, ER_TABLEACCESS_DENIED_ERROR,
+    ER_EVENT_DOES_NOT_EXIST, ER_FILE_NOT_FOUND, ER_LOCK_DEADLOCK, ER_NO_SUCH_TABLE,
+    ER_SP_ALREADY_EXISTS, ER_SP_DOES_NOT_EXIST, ER_TABLE_EXISTS_ERROR, ER_TABLEACCESS_DENIED_ERROR,
     ER_TRG_ALREADY_EXISTS, ER_TRG_DOES_NOT_EXIST, ER_UNKNOWN_SEQUENCES,
 };
 use std::collections::BTreeMap;
@@ -445,7 +445,9 @@ impl<'p> DdlMachine<'p> {
         let is_background = self.attempt == JobAttempt::Background;
         let is_worth_waiting = match kind {
             FailureKind::Rejected | FailureKind::Killed => false,
-            FailureKind::Busy => is_background,
+            // A timeout has used up the client's lock wait. A deadlock has not: MySQL aborts DDL that
+            // waits for a backup's lock as soon as the backup blocks commits too.
+            FailureKind::Busy => is_background || failure.server_code() == Some(ER_LOCK_DEADLOCK),
             // A rollback would need the same servers.
             FailureKind::Outage => is_background || self.has_changed_shards(),
         };

@@ -9,7 +9,8 @@ use crate::plan::tests::examples;
 use crate::plan::{SchemaPlan, Step};
 use catalog::{Rejected, ShardId};
 use errors::number::{
-    ER_DATA_TOO_LONG, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED, ER_TABLE_EXISTS_ERROR,
+    ER_DATA_TOO_LONG, ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED,
+    ER_TABLE_EXISTS_ERROR,
 };
 use errors::{AvailabilityError, DdlError};
 use fastrand::Rng;
@@ -26,6 +27,7 @@ const ATTEMPTS_MAX: u32 = FAULTS_MAX + 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     LockTimeout,
+    Deadlock,
     Kill,
     LostRequest,
     LostResponse,
@@ -33,8 +35,9 @@ enum Fault {
     CrashAfter,
 }
 
-const FAULTS: [Fault; 6] = [
+const FAULTS: [Fault; 7] = [
     Fault::LockTimeout,
+    Fault::Deadlock,
     Fault::Kill,
     Fault::LostRequest,
     Fault::LostResponse,
@@ -141,6 +144,7 @@ impl<'p> Cluster<'p> {
         match self.fault() {
             None => execute(self),
             Some(Fault::LockTimeout) => Err(server_error(ER_LOCK_WAIT_TIMEOUT)),
+            Some(Fault::Deadlock) => Err(server_error(ER_LOCK_DEADLOCK)),
             Some(Fault::Kill) => Err(server_error(ER_QUERY_INTERRUPTED)),
             Some(Fault::LostRequest) => Err(lost(peer)),
             Some(Fault::LostResponse) => execute(self).and(Err(lost(peer))).map_err(|_| lost(peer)),

@@ -205,6 +205,41 @@ async fn tables_that_are_swapped_and_swapped_back_keep_their_rows() {
     );
 }
 
+/// The server resolves the cycle between a backup's two locks and waiting DDL by aborting the DDL.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn schema_changes_wait_for_the_locks_of_a_backup() {
+    const WAITING: &str =
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for backup lock'";
+    let dir = TestDir::new("mysql-backup-locks");
+    let servers = two_servers(&dir).await;
+    let source = Standalone::on(&servers.each_ref().map(shard), &[]);
+    let mut client = source.connect().await;
+    let mut backup = connect(servers[0].port).await;
+    run(&mut backup, &["SET lock_wait_timeout = 1"]).await;
+    for sql in [
+        "CREATE DATABASE d",
+        "CREATE TABLE d.t (id INT PRIMARY KEY) SHARD BY HASH (id)",
+        "ALTER TABLE d.t ADD COLUMN n INT",
+        "RENAME TABLE d.t TO d.u",
+        "DROP TABLE d.u",
+        "DROP DATABASE d",
+    ] {
+        run(&mut backup, &["LOCK INSTANCE FOR BACKUP"]).await;
+        let take_snapshot = async {
+            eventually("the DDL waits", async || {
+                let waiting: Option<u8> = backup.query_first(WAITING).await.unwrap();
+                waiting.is_some()
+            })
+            .await;
+            // Table locks of the DDL may make it time out.
+            let _ = backup.query_drop("FLUSH TABLES WITH READ LOCK").await;
+            run(&mut backup, &["UNLOCK TABLES", "UNLOCK INSTANCE"]).await;
+        };
+        let (changed, ()) = tokio::join!(client.query_drop(sql), take_snapshot);
+        changed.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_delete_and_a_drop_are_undone_in_the_running_cluster() {
     let dir = TestDir::new("mysql-table-restore-scratch");
