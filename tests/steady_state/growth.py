@@ -39,7 +39,7 @@ RULES = {
     # AUDIT_MAX, REQUESTS_MAX and HISTORY_MAX of meta/catalog. Unfinished jobs come on top.
     "audit records": Bound(10_000),
     "cached requests": Bound(4_096),
-    "job records": Bound(500 + 10),
+    "job records of one type": Bound(500 + 10),
     # The budget is enforced once a minute.
     "history MiB": Bound(HISTORY_MIB * 1.5),
     # The history's roll-ups of 6 hours and of a day get their digests only when the clock reaches such a time.

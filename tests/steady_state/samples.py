@@ -78,7 +78,7 @@ def measure_metadata(state):
     return {
         "audit records": len(state.pop("audit")),
         "cached requests": len(state.pop("requests")),
-        "job records": len(state.pop("job_history")),
+        "job records of one type": max(Counter(job["job_type"] for job in state.pop("job_history")).values()),
         **{f"{part} KiB": len(json.dumps(value)) / 1_024 for part, value in state.items() if isinstance(value, dict)},
     }
 
