@@ -523,6 +523,8 @@ impl RecoveryService {
         if let Some(gid) = recovery.due(Duration::MAX, Duration::ZERO).keys().next() {
             committed = committed.min(*gid);
         }
+        // Barrier writes leave abort records whose time is zero, and which no proxy asks for.
+        let after_barrier_writes = Gid::first_after(Duration::from_millis(1));
         let purge = async |conn: &mut ServerConn, shard: ShardId| {
             let Some(clock_s) = clocks.get(&shard) else {
                 return;
@@ -534,6 +536,11 @@ impl RecoveryService {
                     self.config.decision_retention(),
                 ),
                 (before(ABORT_RETENTION), Decision::Aborted, ABORT_RETENTION),
+                (
+                    after_barrier_writes,
+                    Decision::Aborted,
+                    self.config.decision_retention(),
+                ),
             ] {
                 let before = before.to_string();
                 let decided_s = clock_s.saturating_sub(retention.as_secs());

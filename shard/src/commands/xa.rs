@@ -19,7 +19,7 @@ use wire::reply::ErrPacket;
 /// `shardwright_sys` outside a commit.
 pub(crate) const COMMIT_ROLE: &str = "shardwright_commit";
 /// A write without effect. Once it is acknowledged, a replica has all earlier commits. No transaction has
-/// this id, and the record is purged like any other.
+/// this id, and the record is purged as early as a commit record.
 pub(crate) const BARRIER_WRITE: &str = "INSERT INTO shardwright_sys.branch (gid, state, decided) \
     VALUES (CONCAT(X'00000000000000', LEFT(UNHEX(SHA2(UUID(), 256)), 9)), 'aborted', SYSDATE())";
 

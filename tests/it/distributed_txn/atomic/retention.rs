@@ -99,7 +99,9 @@ async fn decisions_are_purged_when_no_branch_needs_them() {
     insert_decision(&mut coordinator, 3, "aborted", 6).await;
     insert_decision(&mut coordinator, 2, "aborted", 8).await;
     insert_decision(&mut coordinator, 1, "committed", 1).await;
-    for n in [1, 2] {
+    // The record of a barrier write, which a MySQL shard gets before every account change.
+    insert_decision(&mut coordinator, 0, "aborted", 1).await;
+    for n in [0, 1, 2] {
         wait_for(&mut coordinator, &decisions(n), 0).await;
     }
     assert!(has_decision(&mut coordinator, 3).await && has_decision(&mut coordinator, 5).await);
