@@ -67,8 +67,9 @@ class ConnectionChurn:
             vanish(client)
 
     def vanish_in_statement(self):
+        """Without SLEEP(): on MariaDB, killing that can take two seconds, and block logins meanwhile."""
         with self.cluster.log_in(self.proxy) as client:
-            client._execute_command(COMMAND.COM_QUERY, "SELECT id, SLEEP(0.002) FROM accounts")
+            client._execute_command(COMMAND.COM_QUERY, "SELECT id, BENCHMARK(100000, id + 1) FROM accounts")
             vanish(client)
 
     def vanish_in_handshake(self):
