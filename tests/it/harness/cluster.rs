@@ -200,15 +200,16 @@ fn start_shared() -> [Cluster; 2] {
         ["--shard-option", "table-open-cache=600"],
         ["--shard-option", "table-open-cache-instances=1"],
     ];
-    let tls = "--tls-self-signed";
-    let first = Cluster::start("shared", 2, &[options.as_flattened(), &[tls]].concat());
+    // Derived pools would leave too few connections for the DDL and direct logins of concurrent tests.
+    let proxy = ["--tls-self-signed", "--connections", "96"];
+    let first = Cluster::start("shared", 2, &[options.as_flattened(), &proxy].concat());
     // Nothing fails here, so a process that does not respond is only waiting for the CPU.
     first.set("failover_after_ms", &DEADLINE.as_millis().to_string());
     first.set("fence_after_ms", "3600000");
     first.set("lease_ms", "60000");
     // A lookup that times out falls back to a plan with more shards and locks than tests expect.
     first.set("pool.probe_wait_ms", "10000");
-    let second = first.join("shared-proxy", &[tls]);
+    let second = first.join("shared-proxy", &proxy);
     [first, second]
 }
 
