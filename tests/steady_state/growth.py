@@ -49,7 +49,6 @@ RULES = {
     "descriptors": Allowance(0.1, 8),
     "threads": Allowance(0.15, 3),
     "connections": Allowance(0.15, 8),
-    "prepared statements": Allowance(0.25, 50),
     # One round of DDL may be under way.
     "accounts|grants|databases|tables|triggers|routines": Allowance(0.1, 8),
     "rows": Allowance(0.25, 100),

@@ -26,7 +26,6 @@ COUNTS = {
 }
 # The lock table also has 1,026 permanent sentinel rows for each bucket of tables, which would hide a leak.
 FILTERS = {"shardwright_sys.row_lock": "WHERE gid IS NOT NULL"}
-STATUS = {"connections": "Threads_connected", "prepared statements": "Prepared_stmt_count"}
 
 
 def disk_mib(*paths):
@@ -52,7 +51,7 @@ def measure_process(pid):
 
 
 def measure_sessions(server):
-    return {name: int(query(server, f"SHOW GLOBAL STATUS LIKE '{status}'")[0][1]) for name, status in STATUS.items()}
+    return {"connections": int(query(server, "SHOW GLOBAL STATUS LIKE 'Threads_connected'")[0][1])}
 
 
 def measure_objects(server, data):
@@ -101,6 +100,8 @@ class Sampler:
             subjects[name]["state MiB"] = directory_mib(cluster.directory / name)
         for proxy in cluster.proxies:
             subjects[proxy]["history MiB"] = directory_mib(cluster.history(proxy))
+        # Together, because jobs and their connections move from one proxy to the other.
+        subjects["proxies"] = {"descriptors": sum(subjects[proxy].pop("descriptors") for proxy in cluster.proxies)}
         subjects["meta"] |= measure_metadata(json.loads(cluster.get("meta", "/v1/state")))
         subjects["backups"] = {"repository MiB": directory_mib(cluster.backups)}
         servers = {cluster.address(name): name for name in cluster.servers}
