@@ -48,7 +48,7 @@ async fn dropped_user_holds_no_locks() {
 /// A dump contains the sharding rules, in comments that plain servers skip.
 #[tokio::test]
 async fn show_create_table_includes_the_sharding_rule() {
-    let (mut c, _) = database().await;
+    let (mut c, db) = database().await;
     for (table, rule) in [
         ("h", "HASH (id)"),
         ("r", "REFERENCE"),
@@ -79,8 +79,8 @@ async fn show_create_table_includes_the_sharding_rule() {
         c.query_drop(&text).await.unwrap();
         let after: Vec<Row> = c.query("SHOW SHARDED TABLES").await.unwrap();
         let placed = |rows: &[Row]| {
-            let of_table = |r: &&Row| r.get::<String, _>(1).as_deref() == Some(table);
-            let row = rows.iter().rfind(of_table).unwrap();
+            let name = |r: &Row| [0, 1].map(|n| r.get::<String, _>(n).unwrap());
+            let row = rows.iter().find(|r| name(r) == [&db, table]).unwrap();
             // Compare everything except the table group id.
             [2, 3, 4, 6].map(|n| row.get::<Value, _>(n).unwrap())
         };
