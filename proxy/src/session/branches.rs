@@ -12,7 +12,7 @@ use super::branch::{Branch, Pins};
 use super::client_state::ClientState;
 use super::exec_error::{ExecError, without_account};
 use super::multi_step::Steps;
-use super::settings::UserVariables;
+use super::settings::{READ_ONLY, UserVariables, is_on};
 use super::transaction::{Transaction, TransactionSize};
 use super::write_steps::StepCounter;
 use crate::epoch_tracker::EpochGuard;
@@ -74,6 +74,17 @@ impl Branches {
     /// Returns true after BEGIN, or while a branch is open under autocommit=0.
     pub(crate) fn in_transaction(&self) -> bool {
         self.transaction != Transaction::Idle || self.list.iter().any(|b| b.open)
+    }
+
+    /// Returns true if the open or the next transaction is READ ONLY, by its own or the session's setting.
+    pub(crate) fn is_read_only(&self, client: &ClientState) -> bool {
+        let of_begin = self.transaction.open().and_then(|o| o.begin.read_only);
+        let of_next = self.next.as_ref().and_then(|next| next.read_only);
+        of_begin.or(of_next).unwrap_or_else(|| {
+            let settings = &client.settings.all;
+            let mut values = READ_ONLY.iter().filter_map(|name| settings.get(name));
+            values.next().is_some_and(is_on) && values.all(is_on)
+        })
     }
 
     /// Returns true if a server has begun the transaction, and so may hold a snapshot and metadata locks.

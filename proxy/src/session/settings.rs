@@ -10,6 +10,9 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use wire::session_state::Tracking;
 
+/// The names of the variable that makes transactions read-only. Newer versions of MariaDB have both.
+pub(crate) const READ_ONLY: [&str; 2] = ["tx_read_only", "transaction_read_only"];
+
 /// Whether a request needs the session's user variables on its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum UserVariables {

@@ -176,8 +176,9 @@ impl ServerConn {
         gid: &str,
         markers: Option<&CommitMarkers>,
     ) -> Result<(), ShardError> {
-        // Without its START TRANSACTION, an unused branch would commit decision and marker separately.
-        if markers.is_none() || self.in_transaction {
+        // An unused branch needs its prefixes: it still has the settings of the connection's last session, and
+        // would commit decision and marker separately without START TRANSACTION.
+        if self.in_transaction {
             self.unplan_all();
         }
         let decision = self.decision_statement(gid, Decision::Committed);

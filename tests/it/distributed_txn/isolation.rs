@@ -70,6 +70,17 @@ async fn a_read_only_transaction_writes_nowhere_and_ddl_commits_everywhere() {
     );
 }
 
+/// A refused write leaves nothing to decide, and the decision could not be written either.
+#[tokio::test]
+async fn transaction_of_a_read_only_session_commits_after_refused_writes() {
+    for mode in MODES {
+        let [mut a, _] = two_sessions(mode).await;
+        run(&mut a, &["SET SESSION TRANSACTION READ ONLY", "BEGIN"]).await;
+        assert_eq!(error_of(&mut a, "UPDATE t SET v = 1").await.0, 1792);
+        run(&mut a, &["COMMIT"]).await;
+    }
+}
+
 /// Sums accounts on two shards during concurrent transfers, in transactions started by `begin`. Returns one
 /// total per round.
 async fn totals(begin: &str, settings: &[&str], rounds: usize) -> Vec<i64> {
@@ -383,6 +394,37 @@ async fn characteristics_of_a_deadlock_victim_reach_no_other_session() {
             &[&format!("USE {db}"), &update(1)],
         )
         .await;
+    }
+}
+
+/// The statement acquires every shard for writing, but fails before it has sent anything to them.
+#[tokio::test]
+async fn unused_coordinator_does_not_commit_with_the_settings_of_another_session() {
+    let (mut c, db) = database().await;
+    let copy = "INSERT INTO t SELECT id, v FROM s AS t ON DUPLICATE KEY UPDATE v = t.missing";
+    let setup = [
+        "CREATE TABLE s (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+        "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",
+    ];
+    run(&mut c, &setup).await;
+    let use_database = format!("USE {db}");
+    for _ in 0..4 {
+        // Together, they leave read-only connections in the pools of all workers.
+        let mut readers = Vec::new();
+        for _ in 0..8 {
+            let mut reader = connect(shared().port).await;
+            let read_only = "SET SESSION TRANSACTION READ ONLY";
+            let read = [&use_database, read_only, "BEGIN", "SELECT * FROM t"];
+            run(&mut reader, &read).await;
+            readers.push(reader);
+        }
+        for reader in &mut readers {
+            run(reader, &["COMMIT"]).await;
+        }
+        for _ in 0..3 {
+            let (code, why) = error_of(&mut c, copy).await;
+            assert_eq!(code, 1054, "{why}");
+        }
     }
 }
 

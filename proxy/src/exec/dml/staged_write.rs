@@ -35,7 +35,7 @@ use crate::exec::transaction::atomic_statement::run_atomically;
 use crate::session::cancellation::StatementCanceller;
 use crate::session::diagnostics::{Diagnostics, with_warnings};
 use crate::session::outcome::Path;
-use crate::session::settings::{UserVariables, is_on};
+use crate::session::settings::UserVariables;
 use crate::session::{ExecError, Outcome, Session};
 use catalog::{Placement, ShardId, Table, TableName};
 use errors::{TransactionError, WriteError};
@@ -272,16 +272,7 @@ async fn finish_returning(
 /// Fails in a READ ONLY transaction. A server refuses the write even if no row would change, but allows it on
 /// temporary tables.
 async fn check_read_only(session: &mut Session, route: &StageRoute) -> Result<(), ExecError> {
-    let of_session = session.client.settings.all.get("tx_read_only");
-    let of_session =
-        of_session.or_else(|| session.client.settings.all.get("transaction_read_only"));
-    let open = session
-        .branches
-        .transaction
-        .open()
-        .and_then(|o| o.begin.read_only);
-    let next = session.branches.next.as_ref().and_then(|n| n.read_only);
-    if !open.or(next).unwrap_or(of_session.is_some_and(is_on)) {
+    if !session.branches.is_read_only(&session.client) {
         return Ok(());
     }
     for table in &route.staged.targets {

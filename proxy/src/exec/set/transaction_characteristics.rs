@@ -5,14 +5,13 @@ use crate::exec::Run;
 use crate::exec::backend::leased;
 use crate::session::branches::Branches;
 use crate::session::client_state::ClientState;
-use crate::session::settings::is_on;
+use crate::session::settings::{READ_ONLY, is_on};
 use crate::session::{ExecError, Session};
 use errors::SettingError;
 use shard::Settings;
 use sql::set::{Assignment, SetTarget};
 
 const ISOLATION: [&str; 2] = ["tx_isolation", "transaction_isolation"];
-const READ_ONLY: [&str; 2] = ["tx_read_only", "transaction_read_only"];
 
 /// Returns the variable's name if the assignment sets a transaction characteristic.
 fn characteristic(a: &Assignment) -> Option<&str> {

@@ -41,14 +41,12 @@ impl Branches {
             // A server opened the transaction implicitly, under autocommit=0 or in a stored program.
             self.transaction.open_explicitly();
         }
-        let locked = self.locked().next().is_some();
+        if self.locked().next().is_some() || self.is_read_only(client) {
+            return Ok(None);
+        }
         let Some(open) = self.transaction.open_mut() else {
             return Ok(None);
         };
-        let next = self.next.as_ref().and_then(|n| n.read_only);
-        if locked || open.begin.read_only.or(next) == Some(true) {
-            return Ok(None);
-        }
         // The mode is fixed for the whole transaction, even if the shards change meanwhile.
         let mode = *open
             .mode
