@@ -326,6 +326,9 @@ fn replica_problem(set: &ReplicaSet<'_>, replica: &Instance) -> Option<(ProblemK
     let text = match source.filter(|s| !s.error.is_empty()) {
         // The primary's failure has an alert of its own.
         _ if set.primary().is_none() => return None,
+        _ if set.has_lost_own_commits(replica) => format!(
+            "it has lost commits of its time as the primary, which replication would skip; run {rebuild}"
+        ),
         Some(source) => format!(
             "replication fails: {}; fix the cause, or run {rebuild}",
             source.error

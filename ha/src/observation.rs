@@ -400,6 +400,16 @@ impl ServerStatus {
         })
     }
 
+    /// Returns true if the server has lost transactions that it once committed as the primary. It must not
+    /// replicate then: a receiver discards events with its own `server_id`, on MariaDB without a trace.
+    pub(crate) fn lacks_own_commits(&self, primary: &ServerStatus) -> bool {
+        // With the primary's id, the receiver refuses to start.
+        self.identity != primary.identity
+            && self
+                .executed
+                .lacks_commits_of(&self.identity, &primary.executed)
+    }
+
     /// Returns true if `primary` lacks the server's last transaction, but has later ones of the same origin.
     /// MariaDB's GTIDs cannot show that; only the primary's refusal does.
     pub(crate) fn has_hidden_errant(&self, primary: &Instance) -> bool {
@@ -636,6 +646,13 @@ impl<'a> ReplicaSet<'a> {
             Some(_) => errant.without_server(&primary.identity),
             None => errant,
         })
+    }
+
+    /// See [`ServerStatus::lacks_own_commits`]. Until a former primary is protected, it may yet finish them.
+    pub(crate) fn has_lost_own_commits(&self, replica: &Instance) -> bool {
+        let both = self.status(replica).zip(self.primary());
+        self.earlier(replica).is_some_and(|s| s.is_protected)
+            && both.is_some_and(|(status, primary)| status.lacks_own_commits(primary))
     }
 
     /// Returns true if the instance is in an evacuated zone.

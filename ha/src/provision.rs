@@ -152,6 +152,7 @@ impl ProvisionHandler {
         history: &AttemptHistory,
     ) -> Result<ReplicationConn, JobError> {
         let instance = donor.replica().unwrap_or(attempt.shard.primary());
+        let is_of_replica = donor.replica().is_some();
         if let Donor::Backup(dump) = donor {
             stored_dump::load(attempt, &mut server, *dump).await?;
         } else if server.mariadb {
@@ -162,6 +163,10 @@ impl ProvisionHandler {
             logical_copy::run(attempt, &mut server, instance, shards).await?;
         } else {
             server = clone::run(attempt, server, instance, &history.last_clone).await?;
+        }
+        if is_of_replica {
+            // The donor may not have applied the last commits before a failover.
+            attempt.check_own_commits(&server.executed().await?).await?;
         }
         Ok(server)
     }

@@ -73,6 +73,25 @@ impl GtidSet {
         })
     }
 
+    /// Returns true if `other` has transactions that `server` has committed first, and `self` lacks some.
+    /// `server` is a `server_uuid`, or MariaDB's `server_id`.
+    pub fn lacks_commits_of(&self, server: &str, other: &GtidSet) -> bool {
+        other.0.iter().any(|(origin, ranges)| match *origin {
+            Origin::MariaDb { domain, server: id } => {
+                let latest = BinlogGtid::MariaDb {
+                    domain,
+                    server: id,
+                    sequence: last(ranges),
+                };
+                id.to_string() == server && !self.has(latest)
+            }
+            Origin::MySql { ref uuid, .. } => {
+                let known = self.0.get(origin).map_or(&[][..], Vec::as_slice);
+                uuid == server && !subtract(ranges, known).is_empty()
+            }
+        })
+    }
+
     /// Returns true if the set has a transaction of a binlog that leads to the set or continues from it.
     pub fn has(&self, gtid: BinlogGtid) -> bool {
         self.0.iter().any(|(origin, ranges)| match (origin, gtid) {
@@ -295,6 +314,29 @@ impl fmt::Display for GtidSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn commits_of_one_server_are_found_behind_later_ones() {
+        let cases = [
+            ("0-1-4", "1", "0-1-5,0-2-9", true),
+            ("", "1", "0-1-5,0-2-9", true),
+            ("0-1-5", "1", "0-1-5,0-2-9", false),
+            ("0-2-6", "1", "0-1-5,0-2-9", false),
+            ("0-1-4", "3", "0-1-5,0-2-9", false),
+            ("0-2-9", "1", "7-1-5,0-2-9", true),
+            ("aa:1-4", "aa", "aa:1-5,bb:1-9", true),
+            ("aa:1-5", "aa", "aa:1-5,bb:1-9", false),
+        ];
+        let parse = |text: &str| {
+            let uuid = |c: &str| format!("{}-0000-0000-0000-000000000000", c.repeat(4));
+            text.replace("aa", &uuid("aa")).replace("bb", &uuid("bb"))
+        };
+        for (own, server, other, expected) in cases {
+            let [own, other] = [own, other].map(|set| parse(set).parse::<GtidSet>().unwrap());
+            let lacks = own.lacks_commits_of(&parse(server), &other);
+            assert_eq!(lacks, expected, "{own} of {server} in {other}");
+        }
+    }
 
     #[test]
     fn difference_in_both_notations() {

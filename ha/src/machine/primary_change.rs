@@ -364,6 +364,7 @@ fn new_term(set: &ReplicaSet<'_>, to: &Instance, status: &ServerStatus) -> NextS
         i.id != to.id && set.is_trusted(i) && status.executed.contains(&s.executed)
     });
     others.retain(|(i, s)| set.status(i).is_some() && !s.cannot_write_relay_log());
+    others.retain(|(_, s)| !s.lacks_own_commits(status));
     let others = Vec::from_iter(others.into_iter().map(|(instance, _)| instance));
     let mut acknowledgers = set.select_acknowledgers(to, &others);
     // Statements wait while the acknowledgers are attached, and a busy applier is slow to stop.

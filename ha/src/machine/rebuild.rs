@@ -48,6 +48,7 @@ impl FailoverMachine {
                 self.resets.remove(&replica.id);
                 self.rebuilt.remove(&replica.id);
             } else if status.needs_purged_binlog(set.shard.primary())
+                || set.has_lost_own_commits(replica)
                 || (is_stopped && (has_failed_to_start || status.cannot_read_relay_log()))
             {
                 self.resets.entry(replica.id).or_default();
@@ -143,6 +144,9 @@ impl FailoverMachine {
         }
         if status.needs_purged_binlog(set.shard.primary()) {
             return Some("the primary no longer has the binlog that it needs");
+        }
+        if set.has_lost_own_commits(replica) {
+            return Some("it has lost commits of its own, which replication would skip");
         }
         (resets >= RESETS_MAX).then_some("resetting its replication did not help")
     }

@@ -125,6 +125,10 @@ impl FailoverMachine {
         if status.has_hidden_errant(set.shard.primary()) {
             return Vec::new();
         }
+        // Only a rebuild brings them back.
+        if set.has_lost_own_commits(replica) {
+            return Vec::new();
+        }
         let start = ServerAction::StartReplication { acknowledge };
         let is_stopped = status.source.as_ref().is_some_and(|s| !s.is_applying);
         let is_damaged = is_stopped && self.resets.contains_key(&replica.id);

@@ -8,6 +8,7 @@ use instance::{InstanceConn, InstanceError, InstanceLogin, LoginSource};
 use jobs::JobError;
 use meta_client::MetaService;
 use mysql_async::prelude::Queryable;
+use shard::GtidSet;
 use std::cell::RefCell;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -156,6 +157,20 @@ impl Attempt<'_> {
                 self.target.name, other.name
             ))),
         }
+    }
+
+    /// Fails if the target, a former primary, would have to replicate its own commits from `position`. Its
+    /// receiver would discard them.
+    pub(super) async fn check_own_commits(&self, position: &GtidSet) -> Result<(), JobError> {
+        let mut target = ReplicationConn::new(self.connect(self.target).await?).await?;
+        let identity = target.identity().await?;
+        let mut primary = self.connect(self.shard.primary()).await?;
+        if position.lacks_commits_of(&identity, &primary.executed().await?) {
+            let name = &self.target.name;
+            let why = format!("the copy lacks commits that instance {name} made as the primary");
+            return Err(JobError::Transient(why));
+        }
+        Ok(())
     }
 
     /// Stops everything that writes to the target or holds locks on it.

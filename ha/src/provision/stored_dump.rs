@@ -96,7 +96,7 @@ async fn check_primary(
     {
         "the primary's binlog no longer reaches back to it"
     } else {
-        return Ok(());
+        return attempt.check_own_commits(position).await;
     };
     Err(JobError::Transient(why.to_string()))
 }

@@ -95,6 +95,13 @@ impl ReplicationConn {
         }
     }
 
+    /// Reads [`ServerStatus::identity`].
+    pub(crate) async fn identity(&mut self) -> Result<String, InstanceError> {
+        let sql = format!("SELECT @@global.{} AS identity", self.identity_variable());
+        let row = self.rows(&sql).await?.pop().unwrap_or_default();
+        Ok(text(&row, "identity").to_string())
+    }
+
     /// Reads the probe's variables and then, as `gtids`, the applied transactions. `log_bin` is also off if
     /// MariaDB has closed its binlog.
     async fn probed_variables(&mut self) -> Result<NamedValues, InstanceError> {

@@ -160,6 +160,24 @@ fn a_restarted_primary_resumes_without_its_replicas_only_if_it_has_lost_nothing(
     assert!(!resumes(false, 10));
 }
 
+/// As after a power failure without flushes, or from an older disk snapshot.
+#[test]
+fn a_former_primary_that_has_lost_its_last_commits_is_rebuilt() {
+    for moment in 0..MOMENTS {
+        let mut world = World::protected(moment.into());
+        world.servers.crash(0);
+        world.servers.lose_transactions(0, 10);
+        world.run_rounds(moment);
+        world.servers.revive(0);
+        world.run_rounds(ROUNDS);
+        assert!(world.is_protected(), "round {moment}: {:?}", world.shard());
+        let earlier = world.servers.acknowledged.clone();
+        world.run_rounds(MOMENTS);
+        let has_rows = |gtid| world.servers.all[0].has_rows_of(gtid);
+        assert!(earlier.into_iter().all(has_rows), "round {moment}");
+    }
+}
+
 #[test]
 fn damaged_replication_is_reset_and_else_rebuilt() {
     for (resets, rebuilds) in [(1, 0), (u32::MAX, 1)] {

@@ -373,6 +373,9 @@ impl Servers {
                     let known = self.all[n].log.len();
                     let logged = self.all[source].applied;
                     let new = self.all[source].log[known..logged].to_vec();
+                    // A receiver discards the events that have its own server_id.
+                    let own = new.iter().filter(|(origin, _)| *origin == n);
+                    self.all[n].drift.skipped.extend(own);
                     self.all[n].log.extend(new);
                     self.release(source, if self.all[n].acknowledges { logged } else { 0 });
                 }

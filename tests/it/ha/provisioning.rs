@@ -290,3 +290,27 @@ async fn a_rebuild_copies_a_replica_or_a_backup_and_the_primary_last() {
     );
     cluster.stop();
 }
+
+/// A replica discards the events that have its own `server_id`.
+#[tokio::test]
+async fn a_former_primary_is_not_rebuilt_from_a_backup_that_lacks_its_commits() {
+    let cluster = Cluster::start("own-commits", 1, &["--replicas", "1"]);
+    let mut client = connect(cluster.port).await;
+    let table = ["CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY)"];
+    run(&mut client, &table).await;
+    let location = cluster.dir.join("backups").display().to_string();
+    ctl_ok(&cluster, &["backup", "create", "--to", &location]);
+    run(&mut client, &["INSERT INTO d.t VALUES (1)"]).await;
+    ctl_ok(&cluster, &["shard", "switchover", "s1", "--yes"]);
+    let rebuild = ["instance", "rebuild", "s1-1", "--force", "--yes"];
+    ctl_ok(&cluster, &rebuild);
+    run(&mut client, &["INSERT INTO d.t VALUES (2)"]).await;
+    let mut rebuilt = connect_to(&cluster, "s1-1").await;
+    eventually("the replica has caught up", async || {
+        let last = rows(&mut rebuilt, "SELECT id FROM d.t WHERE id = 2").await;
+        !last.is_empty()
+    })
+    .await;
+    assert_eq!(rows(&mut rebuilt, "SELECT id FROM d.t").await.len(), 2);
+    cluster.stop();
+}
