@@ -176,8 +176,8 @@ impl ServerConn {
         gid: &str,
         markers: Option<&CommitMarkers>,
     ) -> Result<(), ShardError> {
-        // An unused branch needs its prefixes: it still has the settings of the connection's last session, and
-        // would commit decision and marker separately without START TRANSACTION.
+        // An unused branch needs its prefixes: it still has the settings of the connection's last session,
+        // and would commit decision and marker separately without START TRANSACTION.
         if self.in_transaction {
             self.unplan_all();
         }
