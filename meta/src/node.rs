@@ -516,6 +516,11 @@ impl MetaNode {
         }
     }
 
+    /// Returns the number of changes that this node has applied.
+    pub fn applied_changes(&self) -> u64 {
+        self.0.machine.with_state(|state| state.changes)
+    }
+
     /// Returns the state through a linearizable read.
     pub async fn read(&self, forwarding: Forwarding) -> Result<State, MetaError> {
         match self.leader().await? {

@@ -20,7 +20,7 @@ use control::proxies::Proxies;
 use control::shards::CatalogWatcher;
 use control::{
     Cluster, Controller, ImportHandler, LocalProxy, OwnAccounts, ShardTiming, accounts, alerts,
-    shards, traces,
+    outdated_metadata, shards, traces,
 };
 use jobs::{JobHandler, JobRunner};
 use meta::Service;
@@ -137,17 +137,25 @@ pub(crate) struct RunningProxy {
     service: Rc<Service>,
     online: Arc<OnlineConfig>,
     admin: tokio::task::JoinHandle<()>,
+    cluster: Arc<Cluster>,
 }
 
 impl RunningProxy {
     /// Serves until SIGTERM, then drains. Ctrl-C or a second SIGTERM returns at once. Fails if a listener has
-    /// died, so that the service manager restarts the process.
+    /// died, so that the service manager restarts the process, or if its metadata proves to be outdated.
     pub(crate) async fn serve_until(&mut self, signals: &mut Signals) -> Result<()> {
+        let mut outdated = std::pin::pin!(async {
+            match &*self.service {
+                Service::Embedded(node, ..) => outdated_metadata::watch(node, &self.cluster).await,
+                Service::Remote(_) => std::future::pending().await,
+            }
+        });
         loop {
             let request = tokio::select! {
                 request = signals.next() => request,
                 () = self.proxy.worker_died() => bail!("a worker thread has died; see the log"),
                 _ = &mut self.admin => bail!("the admin listener has died; see the log"),
+                error = &mut outdated => bail!(error),
             };
             match request {
                 SignalRequest::Reload => self.online.reload(),
@@ -201,6 +209,10 @@ async fn join(config: &Config, clients: SocketAddr) -> Result<(Rc<Service>, OwnA
         config.is_reshard_worker,
     )
     .await?;
+    if let Service::Embedded(node, ..) = &service {
+        let new_shards = config.new_shards.as_ref();
+        outdated_metadata::check(node, &config.shards, new_shards, config.pool.timeouts()).await?;
+    }
     let service = Rc::new(service);
     let accounts = own_accounts(config, &service, clients).await;
     let peers = match (&*service, own) {
@@ -352,7 +364,12 @@ async fn serve(
     control::instance_status::start(cluster.clone(), sample_rate.clone());
     control::server_variables::start(cluster.clone());
     accounts::start(cluster.clone(), service.clone(), own);
-    let status = ProxyStatus::new(proxy.shared.clone(), cluster, online.clone(), is_worker);
+    let status = ProxyStatus::new(
+        proxy.shared.clone(),
+        cluster.clone(),
+        online.clone(),
+        is_worker,
+    );
     let controller = share(controller, &proxy.shared);
     shards::add_later(controller.clone(), later);
     Ok(RunningProxy {
@@ -361,6 +378,7 @@ async fn serve(
         proxy,
         service,
         online,
+        cluster,
     })
 }
 

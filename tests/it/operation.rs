@@ -23,6 +23,7 @@ pub mod logs;
 pub mod metadata_service;
 pub mod observability;
 pub mod online_settings;
+mod outdated_metadata;
 pub mod peers;
 pub mod proxy_protocol;
 mod replay;

@@ -39,6 +39,7 @@ mod management_account;
 mod misplaced_rows;
 mod name_case;
 mod orphans;
+pub mod outdated_metadata;
 pub mod postgres;
 mod probe;
 pub mod process_health;

@@ -77,6 +77,13 @@ pub(super) async fn leave_state(conn: &mut InstanceConn, state: &State) -> Resul
             conn.run(&format!("DROP USER IF EXISTS {account}")).await?;
         }
     }
+    // The restored metadata is older on purpose. The backup of an earlier version lacks the table.
+    let has_record = "SELECT 1 FROM information_schema.TABLES \
+        WHERE TABLE_SCHEMA = 'shardwright_sys' AND TABLE_NAME = 'metadata_changes'";
+    if value::<u8>(conn, has_record).await?.is_some() {
+        conn.run("DELETE FROM shardwright_sys.metadata_changes")
+            .await?;
+    }
     let table = "shardwright_sys.restored_state";
     conn.run(&format!("DROP TABLE IF EXISTS {table}")).await?;
     conn.run(&format!(

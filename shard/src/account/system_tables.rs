@@ -12,7 +12,7 @@ use errors::number::{ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE};
 use sql::literal::quote_string;
 
 /// The version of the system tables. Recorded last, so that an interrupted creation is resumed.
-const VERSION: u32 = 5;
+const VERSION: u32 = 6;
 /// The system tables. Creating them is idempotent, because two proxies may start at once.
 const TABLES: [&str; 8] = [
     // The coordinator's decision on a distributed transaction; the first insert wins.
@@ -62,6 +62,11 @@ const MARKER_TABLE: &str = "CREATE TABLE IF NOT EXISTS shardwright_sys.stream_ma
         step INT UNSIGNED NOT NULL,
         participants VARBINARY(16384) NOT NULL,
         PRIMARY KEY (id, kind)
+     ) ENGINE=InnoDB STATS_AUTO_RECALC=0";
+/// How many changes a cluster's embedded metadata service is known to have applied.
+const METADATA_TABLE: &str = "CREATE TABLE IF NOT EXISTS shardwright_sys.metadata_changes (
+        cluster VARCHAR(64) CHARACTER SET ascii COLLATE ascii_bin NOT NULL PRIMARY KEY,
+        applied BIGINT UNSIGNED NOT NULL
      ) ENGINE=InnoDB STATS_AUTO_RECALC=0";
 /// The last occurrence of each interpreted event that a proxy has claimed. Times are Unix seconds.
 const EVENT_TABLE: &str = "CREATE TABLE IF NOT EXISTS shardwright_sys.event_run (
@@ -154,11 +159,16 @@ impl ManagementConn {
             .conn
             .has(Capability::StoredObjects)
             .then_some(EVENT_TABLE);
+        let metadata = self
+            .conn
+            .has(Capability::NativeSql)
+            .then_some(METADATA_TABLE);
         for sql in TABLES
             .into_iter()
             .chain(markers)
             .chain(validation)
             .chain(events)
+            .chain(metadata)
         {
             self.conn.run(sql).await?;
         }
@@ -237,6 +247,29 @@ impl ManagementConn {
         self.conn.run(&sql).await.map(drop)
     }
 
+    /// Returns the number of [`Self::record_metadata_changes`]; 0 if there is none.
+    pub async fn metadata_changes(&mut self, cluster: &str) -> Result<u64, ShardError> {
+        let name = quote_string(cluster);
+        let sql =
+            format!("SELECT applied FROM shardwright_sys.metadata_changes WHERE cluster = {name}");
+        let rows = self.column(&sql).await?;
+        Ok(rows.first().and_then(|n| n.parse().ok()).unwrap_or(0))
+    }
+
+    /// Records that the metadata of `cluster` has applied at least this many changes.
+    pub async fn record_metadata_changes(
+        &mut self,
+        cluster: &str,
+        applied: u64,
+    ) -> Result<(), ShardError> {
+        let name = quote_string(cluster);
+        let sql = format!(
+            "INSERT INTO shardwright_sys.metadata_changes VALUES ({name}, {applied}) \
+             ON DUPLICATE KEY UPDATE applied = GREATEST(applied, {applied})"
+        );
+        self.conn.run_write(&sql).await.map(drop)
+    }
+
     /// Returns the metadata that a restore has left for the cluster's first proxy; `None` if there is none.
     pub async fn restored_state(&mut self) -> Result<Option<String>, ShardError> {
         match self
@@ -295,6 +328,11 @@ impl ManagementConn {
         if self.conn.has(Capability::Binlog) {
             let sql =
                 format!("GRANT SELECT, INSERT, UPDATE ON shardwright_sys.heartbeat TO {account}");
+            self.conn.run(&sql).await?;
+        }
+        if self.conn.has(Capability::NativeSql) {
+            let table = "shardwright_sys.metadata_changes";
+            let sql = format!("GRANT SELECT, INSERT, UPDATE ON {table} TO {account}");
             self.conn.run(&sql).await?;
         }
         if self.conn.can_compensate() {
