@@ -214,9 +214,9 @@ impl ServerConn {
     /// Returns the optimizer's estimate of the rows that it reads for `from`: a quoted table name, with any
     /// WHERE clause.
     pub async fn explained_rows(&mut self, from: &str) -> Result<u64, ShardError> {
-        let rows = self
-            .named_rows(&format!("EXPLAIN SELECT * FROM {from}"))
-            .await?;
+        // The default format is a tree on MySQL 9.
+        let sql = format!("EXPLAIN FORMAT=TRADITIONAL SELECT * FROM {from}");
+        let rows = self.named_rows(&sql).await?;
         Ok(rows
             .first()
             .and_then(|row| row.get("rows")?.parse().ok())

@@ -14,8 +14,10 @@ use mysql_async::prelude::Queryable;
 async fn lock_waits_and_missing_indexes_are_named() {
     let dir = TestDir::new("mysql-causes");
     // Without performance_schema, s2 still reports the lock wait, but not its blocker.
+    // The format is the default of MySQL 9.
+    let options = ["--performance-schema=ON", "--loose-explain-format=TREE"];
     let servers = [
-        MySql::start(&dir, &["--performance-schema=ON"]).await,
+        MySql::start(&dir, &options).await,
         MySql::start(&dir, &[]).await,
     ];
     let settings = [("SHARDWRIGHT_SLOW_LOG__THRESHOLD_MS", "100")];
