@@ -143,7 +143,7 @@ fn start(cluster: &Cluster) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn read_only_source_moves_to_the_shards_back_and_there_again() {
     let dir = TestDir::new("mysql-source");
-    let server = MySql::start(&dir, &[]).await;
+    let server = MySql::start(&dir, &["--gtid-mode=OFF"]).await;
     let mysqld = format!(
         "{}/root/bin/mysqld",
         std::env::var("SHARDWRIGHT_MYSQL").unwrap()
