@@ -84,7 +84,7 @@ ROLLBACK TO p
 COMMIT
 SELECT a.id, COUNT(c.id) FROM a LEFT JOIN child c ON c.a = a.id GROUP BY a.id HAVING COUNT(c.id) < 5 ORDER BY 2 DESC, 1 LIMIT 1, 3
 CREATE TABLE other (id INT PRIMARY KEY, k VARCHAR(10)) COMMENT 'shard by single'
-CREATE TABLE native (id INT PRIMARY KEY, k VARCHAR(10)) COMMENT 'shard by single ON s1'
+CREATE TABLE native (id INT PRIMARY KEY, k VARCHAR(10)) CHARACTER SET utf8mb4 COMMENT 'shard by single ON s1'
 INSERT INTO native VALUES (1, 'b'), (10, 'A')
 INSERT INTO other SELECT * FROM native
 SELECT native.id, s.k, a.v FROM native JOIN s USING (k) LEFT JOIN a ON a.id = native.id ORDER BY 1

@@ -13,5 +13,6 @@ SET autocommit = 0
 refused on postgres: CREATE TABLE IF NOT EXISTS fewer (UNIQUE (w)) IGNORE SELECT * FROM temporary.own
 differs on mysql: SHOW WARNINGS
 ROLLBACK
-skipped on postgres: SHOW CREATE TABLE fewer
+-- The default collation of the MySQL 9 build is not that of its character set.
+skipped on postgres: differs on mysql-9: SHOW CREATE TABLE fewer
 skipped on postgres: SELECT * FROM fewer
