@@ -84,20 +84,17 @@ fn with_expanded_views(
         name_of(text, *token)
     };
     let is_dot = |at: usize| is_op_at(tokens, at, Op::Dot);
+    let qualified = (1..tokens.len()).filter(|at| is_dot(at + 1) && !is_dot(at - 1));
+    let (columns, tables): (Vec<_>, Vec<_>) = qualified.partition(|at| is_dot(at + 3));
     let mut splices = Splices::default();
     let mut bytes = text.len();
-    for at in (1..tokens.len()).filter(|at| is_dot(at + 1) && !is_dot(at - 1)) {
+    let mut aliases = Vec::new();
+    for at in tables {
         let named = name(at).zip(name(at + 2));
         let table = named.and_then(|(database, table)| ctx.catalog.table(&database, &table));
         let Some(inner) = table.filter(|table| table.is_view() && table.id != view.id) else {
             continue;
         };
-        let start = tokens[at].range().start;
-        if is_dot(at + 3) {
-            // A derived table belongs to no database.
-            splices.replace(start..tokens[at + 2].range().start, "");
-            continue;
-        }
         let alias = if name(at + 3).is_some() {
             at + 3
         } else {
@@ -108,7 +105,14 @@ fn with_expanded_views(
         if bytes > QUERY_BYTES_MAX {
             return None;
         }
-        splices.replace(start..tokens[alias].range().end, derived);
+        splices.replace(tokens[at].range().start..tokens[alias].range().end, derived);
+        aliases.push((name(at), name(alias)));
+    }
+    // A derived table belongs to no database. MySQL 9 also names the database before an alias.
+    for at in columns {
+        if aliases.contains(&(name(at), name(at + 2))) {
+            splices.replace(tokens[at].range().start..tokens[at + 2].range().start, "");
+        }
     }
     String::from_utf8(splices.apply(text)).ok()
 }
