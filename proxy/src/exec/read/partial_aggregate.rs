@@ -27,10 +27,12 @@ use wire::rows::RowsEnd;
 pub(crate) const DIGITS_MAX: u32 = 65;
 /// The collation id of non-string columns.
 const BINARY: u16 = 63;
+/// Among the numbers, marks those that an expression computes.
+const BINARY_FLAG: u16 = 1 << 7;
 /// Marks a column by which the server grouped in an internal temporary table.
 const GROUP_FLAG: u16 = 1 << 15;
 /// Column flags that depend on the execution plan: the key flags, BINARY_FLAG, PART_KEY_FLAG and GROUP_FLAG.
-const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | 1 << 7 | 1 << 14 | GROUP_FLAG;
+const RUNTIME_FLAGS: u16 = 2 | 4 | 8 | BINARY_FLAG | 1 << 14 | GROUP_FLAG;
 
 const INEXACT: &str = "the aggregates cannot be combined exactly";
 
@@ -287,10 +289,12 @@ async fn finish(
 }
 
 /// Combines a column's definition from before execution with what only execution decides.
-fn as_executed(described: &ResultColumn, run: &ResultColumn) -> ResultColumn {
+fn as_executed(described: &ResultColumn, run: &ResultColumn, is_mariadb: bool) -> ResultColumn {
     // MySQL narrows a short integer expression, such as MONTH(), when it groups by it.
-    let is_narrowed =
-        described.kind == t::LONGLONG && run.kind == t::LONG && run.flags & GROUP_FLAG != 0;
+    // MySQL 9 omits the flag, but a number from an internal temporary table lacks BINARY_FLAG.
+    let is_materialized = run.table.is_empty() && run.flags & BINARY_FLAG == 0;
+    let is_grouped = run.flags & GROUP_FLAG != 0 || is_materialized && !is_mariadb;
+    let is_narrowed = described.kind == t::LONGLONG && run.kind == t::LONG && is_grouped;
     ResultColumn {
         kind: if is_narrowed { t::LONG } else { described.kind },
         flags: described.flags & !RUNTIME_FLAGS | run.flags & RUNTIME_FLAGS,
@@ -309,10 +313,11 @@ async fn relay_rows(
     let mut rows = RowStream::new(conn, COPIED_ROW_BYTES_MAX);
     session.cancellable(rows.open(conn)).await??;
     let count = columns.len();
+    let is_mariadb = sql::Flavor::from_version(&conn.version).mariadb;
     let columns: Vec<ResultColumn> = columns
         .iter()
         .zip(rows.columns())
-        .map(|(described, run)| as_executed(described.as_ref().unwrap_or(run), run))
+        .map(|(described, run)| as_executed(described.as_ref().unwrap_or(run), run, is_mariadb))
         .collect();
     let kinds = |list: &[ResultColumn]| list.iter().map(|c| c.kind).collect::<Vec<_>>();
     let is_alike = columns.len() == count && kinds(rows.columns()) == kinds(&columns);
