@@ -248,9 +248,14 @@ async fn mysql_connections_are_reused_across_accounts() {
 #[tokio::test]
 async fn whole_schemas_match_a_single_mysql_server() {
     let dir = crate::harness::temp_dir::TestDir::new("mysql-together");
+    // The schemas mix the default collation with utf8mb4_general_ci, and the default varies by build.
+    let options = [
+        "--character-set-server=utf8mb3",
+        "--collation-server=utf8mb3_general_ci",
+    ];
     let mut servers = Vec::new();
     for _ in 0..3 {
-        servers.push(MySql::start(&dir, &[]).await);
+        servers.push(MySql::start(&dir, &options).await);
     }
     let shards: Vec<Server> = servers[..2].iter().map(shard).collect();
     let proxy = ProxyProcess::start("mysql-together-proxy", &shards, &users());

@@ -151,7 +151,7 @@ async fn what_would_leave_the_shard_is_refused(root: &mut Conn) {
 async fn a_session_gets_the_variables_of_a_nested_trigger(root: &mut Conn) {
     let setup = [
         "CREATE TABLE harmful (id INT)",
-        "CREATE TRIGGER sets BEFORE INSERT ON harmful FOR EACH ROW SET @fired = NEW.id",
+        "CREATE TRIGGER assigns BEFORE INSERT ON harmful FOR EACH ROW SET @fired = NEW.id",
         "CREATE TABLE direct (id INT)",
         "CREATE TRIGGER copies AFTER INSERT ON direct FOR EACH ROW INSERT INTO harmful VALUES (NEW.id)",
         "INSERT INTO direct VALUES (7)",
