@@ -16,14 +16,14 @@ CREATE TABLE tree (k INT NOT NULL, id INT NOT NULL, up INT, PRIMARY KEY (k, id),
 INSERT INTO tree SELECT a.seq, b.seq, NULLIF(b.seq - 1, 0) FROM seq_1_to_6 a, seq_1_to_9 b ORDER BY 1, 2
 DELETE FROM tree ORDER BY id DESC, k LIMIT 15
 DELETE FROM tree WHERE id > (SELECT MAX(id) + 2 FROM notes) ORDER BY id DESC
-error 1451: DELETE FROM tree ORDER BY id, k LIMIT 100
+differs on mysql-8.0: error 1451: DELETE FROM tree ORDER BY id, k LIMIT 100
 DELETE FROM tree ORDER BY -id, k LIMIT 1
 skipped on mysql: DELETE FROM tree ORDER BY k DESC, id DESC LIMIT 6 RETURNING k, id
 SELECT * FROM tree ORDER BY k, id
 -- Each row references the next: primary key order would succeed, the statement's order does not
 CREATE TABLE chain (k INT NOT NULL, id INT NOT NULL, next INT, PRIMARY KEY (k, id), CONSTRAINT onward FOREIGN KEY (k, next) REFERENCES chain (k, id)) COMMENT 'shard by hash(k)'
 INSERT INTO chain VALUES (1, 2, NULL), (1, 1, 2), (2, 2, NULL), (2, 1, 2), (3, 2, NULL), (3, 1, 2)
-error 1451: DELETE FROM chain ORDER BY id DESC LIMIT 100
+differs on mysql-8.0: error 1451: DELETE FROM chain ORDER BY id DESC LIMIT 100
 SELECT * FROM chain ORDER BY k, id
 -- Rows deleted by a cascade do not count as affected. With LIMIT, a server would go on to other rows
 CREATE TABLE falls (k INT NOT NULL, id INT NOT NULL, up INT, PRIMARY KEY (k, id), FOREIGN KEY (k, up) REFERENCES falls (k, id) ON DELETE CASCADE) COMMENT 'shard by hash(k)'

@@ -72,8 +72,8 @@ error 4025 on mariadb: error 3819 on mysql: UPDATE a SET v = v * 20
 SELECT * FROM a ORDER BY id
 CREATE TABLE child (id INT PRIMARY KEY, a INT, FOREIGN KEY (a) REFERENCES a (id) ON DELETE CASCADE)
 INSERT INTO child VALUES (1, 1), (2, 10)
-error 1452: INSERT INTO child VALUES (3, 999)
-error 1451: UPDATE a SET id = 77 WHERE id = 1
+differs on mysql-8.0: error 1452: INSERT INTO child VALUES (3, 999)
+differs on mysql-8.0: error 1451: UPDATE a SET id = 77 WHERE id = 1
 BEGIN
 DELETE FROM a WHERE id = 1
 SAVEPOINT p
@@ -112,7 +112,7 @@ refused on postgres+mysql: error 1242: SELECT id FROM tree WHERE id = (SELECT id
 SELECT id FROM tree WHERE id NOT IN (SELECT NULL FROM DUAL WHERE FALSE) ORDER BY id
 error 1365 on mysql: DELETE FROM other WHERE id % (id - 2) = 2
 COMMIT
-refused on postgres: error 1451: DELETE FROM tree ORDER BY id
+differs on mysql-8.0: refused on postgres: error 1451: DELETE FROM tree ORDER BY id
 SELECT id FROM tree ORDER BY id
 -- REPLACE counts an equal row once, unless the table is referenced
 refused on postgres+mysql: REPLACE INTO other SELECT * FROM other
