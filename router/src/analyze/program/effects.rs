@@ -163,9 +163,23 @@ impl Program<'_> {
             || self.is(at, "PREVIOUS") && self.is(at + 1, "VALUE")
         {
             Some("LASTVAL()")
+        } else if self.sets_tracking(at) {
+            Some("SET session_track_*")
         } else {
             self.sets_account(at)
         }
+    }
+
+    /// True if the SET statement at `at` may stop the reports from which the proxy learns session changes.
+    fn sets_tracking(self, at: usize) -> bool {
+        self.set_targets(at).into_iter().any(|target| {
+            // A scope can precede the name.
+            let name = (target..self.tokens.len()).find(|i| self.is_assigned(*i));
+            name.map(|i| self.tokens[i]).is_some_and(|name| {
+                let text = String::from_utf8_lossy(&self.text[name.range()]).to_lowercase();
+                name.kind != TokenKind::UserVar && text.contains("session_track_")
+            })
+        })
     }
 
     /// Names the SET statement at `at` if it changes the password or role of the executing account.
@@ -320,6 +334,21 @@ mod tests {
             Err(DdlError::DdlInRoutine { word }) => Some(word),
             Err(DdlError::ConnectionInRoutine { what }) => Some(what.to_string()),
             Err(_) => Some("dynamic".to_string()),
+        }
+    }
+
+    #[test]
+    fn a_program_cannot_change_session_tracking() {
+        for (assignment, is_refused) in [
+            ("session_track_state_change = off", true),
+            ("session session_track_system_variables = ''", true),
+            ("x = 1, @@SESSION.SESSION_TRACK_STATE_CHANGE := 0", true),
+            ("@@`session_track_state_change` = 0", true),
+            ("@session_track_copy = 1", false),
+            ("x = @@session_track_state_change = 1", false),
+        ] {
+            let sql = format!("create procedure p(x int) set {assignment}");
+            assert_eq!(refused(&sql).is_some(), is_refused, "{sql}");
         }
     }
 
