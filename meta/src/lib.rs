@@ -14,5 +14,5 @@ pub mod raft;
 pub mod run;
 mod service;
 
-pub use node::{MetaNode, NodeStartError};
+pub use node::{MetaNode, NodeStartError, WitnessRequest};
 pub use service::{MetaConfig, Service, ServiceOpenError};

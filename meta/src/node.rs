@@ -4,6 +4,7 @@ mod format_gate;
 mod members;
 mod node_info;
 mod readiness;
+mod witness;
 
 use crate::disk::{Disk, DiskError, RedbDisk};
 use crate::leases::Leases;
@@ -28,8 +29,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use supervisor::Backoff;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
+pub use witness::WitnessRequest;
 
 /// Total timeout of a change, after which its outcome may be unknown.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(8);
@@ -83,6 +85,7 @@ struct Inner {
     /// Shared while a proxy registers, and exclusive while the catalog format is raised.
     registrations: tokio::sync::RwLock<()>,
     stopping: watch::Sender<bool>,
+    witness: Mutex<Option<mpsc::Sender<WitnessRequest>>>,
 }
 
 /// A handle to a running node.
@@ -136,6 +139,7 @@ impl MetaNode {
             node_info,
             registrations: Default::default(),
             stopping: watch::Sender::new(false),
+            witness: Mutex::default(),
         }));
         let watcher = node.clone();
         supervisor::spawn("lease_expiry", move || watcher.clone().watch_leases());
@@ -573,8 +577,15 @@ impl MetaService for MetaNode {
         expected_epoch: Option<u64>,
     ) -> BoxFuture<Result<ChangeResult, MetaError>> {
         let node = self.clone();
+        let needs_witness = witness::needs_witness(&change);
         let p = proposal(who, change, expected_epoch);
-        Box::pin(async move { accepted(node.commit_proposal(p?, Forwarding::Allowed).await?) })
+        Box::pin(async move {
+            let result = accepted(node.commit_proposal(p?, Forwarding::Allowed).await?)?;
+            if needs_witness {
+                node.await_witness().await;
+            }
+            Ok(result)
+        })
     }
 
     fn state(&self) -> BoxFuture<Result<State, MetaError>> {

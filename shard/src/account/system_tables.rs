@@ -249,6 +249,9 @@ impl ManagementConn {
 
     /// Returns the number of [`Self::record_metadata_changes`]; 0 if there is none.
     pub async fn metadata_changes(&mut self, cluster: &str) -> Result<u64, ShardError> {
+        if !self.conn.has(Capability::NativeSql) {
+            return Ok(0);
+        }
         let name = quote_string(cluster);
         let sql =
             format!("SELECT applied FROM shardwright_sys.metadata_changes WHERE cluster = {name}");

@@ -7,7 +7,6 @@ use crate::harness::cluster::connect;
 use crate::harness::signal::signal;
 use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
-use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use std::path::Path;
 use std::process::{Child, Command};
@@ -50,37 +49,31 @@ async fn assert_refused(mut proxy: Restarted, file: &Path) {
     assert!(log.contains("meta.dir is an older copy"), "{log}");
 }
 
-async fn recorded(shard: &mut Conn) -> u64 {
-    let sql = "SELECT applied FROM shardwright_sys.metadata_changes";
-    shard.query_first(sql).await.unwrap().unwrap_or(0)
-}
-
+/// The copy `older` lacks only a lease of ids, right after which the proxy is killed.
 #[tokio::test]
 async fn older_copy_of_the_embedded_metadata_is_refused() {
     let server = BareServer::start("outdated-meta");
     let mut shard = connect(server.port).await;
     let mut first = Standalone::start(&[server.port], &[]);
     let file = first.proxy.file();
-    let [in_use, older, current] =
-        ["meta/meta.redb", "older", "current"].map(|name| file.with_file_name(name));
+    let names = ["meta/meta.redb", "oldest", "older", "current"];
+    let [in_use, oldest, older, current] = names.map(|name| file.with_file_name(name));
+    let pid = first.proxy.pid();
+    let take_snapshot = |copy| {
+        signal("-STOP", pid);
+        std::fs::copy(&in_use, copy).unwrap();
+        signal("-CONT", pid);
+    };
     let mut c = first.connect().await;
+    take_snapshot(&oldest);
     let schema = [
         "CREATE DATABASE d",
         "CREATE TABLE d.t (id INT AUTO_INCREMENT PRIMARY KEY) SHARD BY HASH (id)",
     ];
     run(&mut c, &schema).await;
-    signal("-STOP", first.proxy.pid());
-    std::fs::copy(&in_use, &older).unwrap();
-    signal("-CONT", first.proxy.pid());
+    take_snapshot(&older);
     run(&mut c, &["INSERT INTO d.t VALUES ()"]).await;
-    // The second record from now on was begun after the insert.
-    for database in ["e", "f"] {
-        let before = recorded(&mut shard).await;
-        run(&mut c, &[&format!("CREATE DATABASE {database}")]).await;
-        let is_recorded = async || recorded(&mut shard).await > before;
-        eventually("the shard has the change", is_recorded).await;
-    }
-    signal("-KILL", first.proxy.pid());
+    signal("-KILL", pid);
     eventually("the proxy exits", async || first.proxy.has_exited()).await;
     std::fs::copy(&in_use, &current).unwrap();
 
@@ -91,6 +84,7 @@ async fn older_copy_of_the_embedded_metadata_is_refused() {
         assert!(!log(&file).contains("ready for clients"));
     }
 
+    std::fs::copy(&oldest, &in_use).unwrap();
     // The shard does not let the proxy in until it has started.
     run(&mut shard, &["ALTER USER root@'127.0.0.1' ACCOUNT LOCK"]).await;
     let unchecked = start_ready(&file).await;
@@ -100,5 +94,7 @@ async fn older_copy_of_the_embedded_metadata_is_refused() {
     std::fs::copy(&current, &in_use).unwrap();
     let _proxy = start_ready(&file).await;
     let mut c = first.connect().await;
-    run(&mut c, &["INSERT INTO d.t VALUES ()", "USE f"]).await;
+    run(&mut c, &["INSERT INTO d.t VALUES ()"]).await;
+    let rows = c.query_first("SELECT COUNT(DISTINCT id) FROM d.t").await;
+    assert_eq!(rows.unwrap(), Some(2));
 }

@@ -2,7 +2,7 @@
 
 use crate::grants::databases;
 use crate::random::random_string;
-use crate::server_ownership;
+use crate::{outdated_metadata, server_ownership};
 use catalog::{Catalog, Grants};
 use errors::number::ER_LOCK_WAIT_TIMEOUT;
 use meta_client::MetaService;
@@ -221,6 +221,7 @@ impl OwnAccounts {
         conn.prepare_system().await.map_err(text)?;
         let catalog = meta.watch().borrow().clone();
         server_ownership::check(&mut conn, &manager.shard, &catalog).await?;
+        outdated_metadata::check_shard(&mut conn, &manager.shard, meta).await?;
         if !conn.lock(shard_accounts.incarnation).await.map_err(text)? {
             return Err("another process is changing this proxy's accounts".to_string());
         }
