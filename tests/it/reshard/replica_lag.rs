@@ -18,11 +18,10 @@ async fn start_replication(source: u16, replica: &mut Conn) {
         "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {source}, MASTER_USER = 'root', \
          MASTER_LOG_FILE = '{file}', MASTER_LOG_POS = {position}"
     );
-    run(
-        replica,
-        &["SET GLOBAL server_id = 77", &change, "START SLAVE"],
-    )
-    .await;
+    // The replica is no copy of the source, so it lacks the row that the source's proxy updates.
+    let settings = "SET GLOBAL server_id = 77, \
+        GLOBAL replicate_ignore_table = 'shardwright_sys.metadata_changes'";
+    run(replica, &[settings, &change, "START SLAVE"]).await;
 }
 
 async fn lag_seconds(replica: &mut Conn) -> Option<u64> {
