@@ -266,6 +266,10 @@ pub async fn compare(ports: [u16; 2], mut roots: [Conn; 2], seed: u64, count: us
                 on_both(&mut users, &sql, &history).await
             };
             denied += usize::from(is_denied);
+            if sql == "SET ROLE NONE" && users[1].server_version() < (8, 1, 0) {
+                // MySQL 8.0 forgets the user's privileges on the current database until the next USE.
+                let _ = outcome(&mut users[1], &format!("USE {name}")).await;
+            }
             may_be_pinned |=
                 sql.starts_with("CALL") && (is_denied || users[1].server_version().0 < 10);
             has_earlier_account |= may_be_pinned && sql.starts_with("SET ROLE");
