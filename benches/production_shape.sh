@@ -37,6 +37,9 @@ retry() {
   for _ in $(seq 100); do "$@" >/dev/null 2>&1 && return; sleep 0.2; done
   "$@" || { tail -n 2 "$dir"/*.log >&2; exit 1; }
 }
+are_instances_ready() {
+  ctl instance list --output json | python3 -c 'import json, sys; sys.exit(not all(i["ready"] for i in json.load(sys.stdin)))'
+}
 in_background() { # name, command
   "${@:2}" >"$dir/$1.log" 2>&1 &
   echo $! >"$dir/$1.pid"
@@ -119,9 +122,11 @@ sql $plain "DROP USER IF EXISTS root@'127.0.0.1'; ALTER USER root@localhost IDEN
 in_background meta "$bin/shardwright" meta --init --id 1 --dir "$dir/meta" --listen "127.0.0.1:$((port + 4))" \
   --token-file "$dir/token"
 for n in $(seq 0 $((${PROXIES:-2} - 1))); do start_proxy "$n"; done
+# No replica becomes ready while one that is not added yet acknowledges commits.
 for n in $(seq "$shards"); do
-  for replica in $(replicas_of "$n"); do ctl instance add "s$n" 127.0.0.1 --port "$replica" >/dev/null; done
+  for replica in $(replicas_of "$n"); do ctl instance add "s$n" 127.0.0.1 --port "$replica" --no-wait >/dev/null; done
 done
+retry are_instances_ready
 [ "${NETWORK:-direct}" = direct ] || unset LD_PRELOAD
 BIN=$bin PORT=$port SPARE_PORTS=$(seq "$first_spare" $last) PYTHONPATH=$PWD/benches${PYTHONPATH:+:$PYTHONPATH} \
   SHARDWRIGHT_ENDPOINT=127.0.0.1:$((port + 2)) SHARDWRIGHT_TOKEN_FILE=$dir/token "${@:2}"
