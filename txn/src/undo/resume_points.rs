@@ -1,5 +1,5 @@
-//! Where the purge of a large transaction continues. Deleted rows stay in an index while any snapshot
-//! needs them, so batches that each began at the first row would take quadratic time.
+//! Where the purge of a large transaction, or of a backlog of many, continues. Deleted rows stay in an index
+//! while any snapshot needs them, so batches that each began at the first row would take quadratic time.
 
 use crate::Gid;
 use shard::{ServerConn, ShardError};
@@ -13,17 +13,26 @@ pub(super) struct PurgeIndex {
     pub key: &'static str,
 }
 
-/// For each transaction whose purge has begun, the SQL literal of the first key that is left.
+/// How far the purge of one transaction has come.
+#[derive(Debug)]
+enum Progress {
+    /// The SQL literal of the first key that is left.
+    AtKey(String),
+    /// No row is left, except those that others had locked.
+    Passed,
+}
+
+/// The progress of each transaction whose purge has begun.
 #[derive(Debug)]
 pub(super) struct ResumePoints {
     index: PurgeIndex,
-    keys: BTreeMap<[u8; 16], String>,
+    progress: BTreeMap<[u8; 16], Progress>,
 }
 
 impl ResumePoints {
     pub(super) fn new(index: PurgeIndex) -> Self {
-        let keys = BTreeMap::new();
-        Self { index, keys }
+        let progress = BTreeMap::new();
+        Self { index, progress }
     }
 
     /// SQL condition: a row belongs to one of the transactions, and the purge has not passed it.
@@ -33,8 +42,9 @@ impl ResumePoints {
         let mut alternatives = Vec::new();
         for gid in gids {
             let literal = hex_bytes(gid);
-            match self.keys.get(gid) {
-                Some(key) => alternatives.push(format!(
+            match self.progress.get(gid) {
+                Some(Progress::Passed) => {}
+                Some(Progress::AtKey(key)) => alternatives.push(format!(
                     "{} = {literal} AND {} >= {key}",
                     index.gid, index.key
                 )),
@@ -43,6 +53,9 @@ impl ResumePoints {
         }
         if !whole.is_empty() {
             alternatives.push(format!("{} IN ({})", index.gid, whole.join(", ")));
+        }
+        if alternatives.is_empty() {
+            return "FALSE".to_string();
         }
         alternatives.join(" OR ")
     }
@@ -63,13 +76,51 @@ impl ResumePoints {
         if let [gid, key] = &conn.rows_of(&sql).await?.concat()[..]
             && let Ok(gid) = gid.parse::<Gid>()
         {
-            self.keys.insert(gid.bytes(), format!("0x{key}"));
+            self.move_to(gids, gid.bytes(), key);
         }
         Ok(())
     }
 
+    /// Records the first row that is left of `gids`, in index order.
+    fn move_to(&mut self, gids: &[[u8; 16]], first_gid: [u8; 16], key_hex: &str) {
+        let passed = gids.iter().filter(|gid| **gid < first_gid);
+        self.progress
+            .extend(passed.map(|gid| (*gid, Progress::Passed)));
+        self.progress
+            .insert(first_gid, Progress::AtKey(format!("0x{key_hex}")));
+    }
+
     /// Keeps the resume points of only some transactions. The purge of the others starts over.
     pub(super) fn retain(&mut self, keep: impl Fn(&[u8; 16]) -> bool) {
-        self.keys.retain(|gid, _| keep(gid));
+        self.progress.retain(|gid, _| keep(gid));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INDEX: PurgeIndex = PurgeIndex { gid: "g", key: "k" };
+
+    #[test]
+    fn a_backlog_does_not_read_purged_transactions_again() {
+        let gids = [[3; 16], [1; 16], [2; 16], [4; 16]];
+        let mut points = ResumePoints::new(INDEX);
+        points.move_to(&gids, [1; 16], "05");
+        points.move_to(&gids, [3; 16], "07");
+        let (current, next) = (hex_bytes([3; 16]), hex_bytes([4; 16]));
+        assert_eq!(
+            points.condition(&gids),
+            format!("g = {current} AND k >= 0x07 OR g IN ({next})")
+        );
+        assert_eq!(points.condition(&[[1; 16], [2; 16]]), "FALSE");
+    }
+
+    #[test]
+    fn an_earlier_transaction_that_commits_later_is_not_passed() {
+        let mut points = ResumePoints::new(INDEX);
+        points.move_to(&[[2; 16]], [2; 16], "05");
+        let late = hex_bytes([1; 16]);
+        assert_eq!(points.condition(&[[1; 16]]), format!("g IN ({late})"));
     }
 }
