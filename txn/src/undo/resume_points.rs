@@ -108,7 +108,8 @@ mod tests {
         let mut points = ResumePoints::new(INDEX);
         points.move_to(&gids, [1; 16], "05");
         points.move_to(&gids, [3; 16], "07");
-        let (current, next) = (hex_bytes([3; 16]), hex_bytes([4; 16]));
+        let current = hex_bytes([3; 16]);
+        let next = hex_bytes([4; 16]);
         assert_eq!(
             points.condition(&gids),
             format!("g = {current} AND k >= 0x07 OR g IN ({next})")
