@@ -34,6 +34,7 @@ mod name;
 pub mod policy;
 pub mod provisional_deletes;
 pub mod purge_queue;
+mod purge_turn;
 mod queries;
 pub mod recovery;
 mod restrictions;

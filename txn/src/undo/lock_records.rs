@@ -63,15 +63,23 @@ fn records_of(gids: &[[u8; 16]]) -> String {
     format!("{LOCK_TABLE} FORCE INDEX (gid) WHERE gid IN ({list})")
 }
 
-/// Deletes the lock records of committed transactions, with at most `batches_max` statements. Returns the
-/// transactions that may still have some: beyond that limit, or locked by a writer that is waiting for the
-/// signal, or has seen it and may still roll back.
+/// How far the deletion of some transactions' lock records has come.
+#[derive(Debug)]
+pub(super) enum Removal {
+    /// Only the records of the `contended` transactions are left. A writer has locked them: it is waiting for
+    /// the signal, or has seen it and may still roll back.
+    Finished { contended: Vec<[u8; 16]> },
+    /// The limit of statements has been reached.
+    Unfinished,
+}
+
+/// Deletes the lock records of committed transactions, with at most `batches_max` statements.
 pub(super) async fn remove(
     conn: &mut ServerConn,
     gids: &[[u8; 16]],
     resume_points: &mut ResumePoints,
     batches_max: usize,
-) -> Result<Vec<[u8; 16]>, ShardError> {
+) -> Result<Removal, ShardError> {
     let by_gid = format!("{LOCK_TABLE} FORCE INDEX (gid)");
     for _ in 0..batches_max {
         let delete = format!(
@@ -82,11 +90,12 @@ pub(super) async fn remove(
         if delete_if_exists(conn, &delete).await? < BATCH_SIZE {
             resume_points.retain(|gid| !gids.contains(gid));
             let left = format!("SELECT DISTINCT HEX(gid) FROM {}", records_of(gids));
-            return transactions(conn, &left).await;
+            let contended = transactions(conn, &left).await?;
+            return Ok(Removal::Finished { contended });
         }
         resume_points.advance(conn, &by_gid, gids).await?;
     }
-    Ok(gids.to_vec())
+    Ok(Removal::Unfinished)
 }
 
 /// Like `remove`, and signals the commit meanwhile. For callers that do not keep their connection.
@@ -96,10 +105,8 @@ pub(super) async fn signal_and_remove(
 ) -> Result<(), ShardError> {
     signal_outcome(conn, COMMITTED, gids, &[]).await?;
     let mut resume_points = ResumePoints::new(PURGE_INDEX);
-    if !remove(conn, gids, &mut resume_points, usize::MAX)
-        .await?
-        .is_empty()
-    {
+    let removal = remove(conn, gids, &mut resume_points, usize::MAX).await?;
+    if matches!(removal, Removal::Finished { contended } if !contended.is_empty()) {
         tokio::time::sleep(SIGNAL_LATENCY).await;
         match remove_new_parents(conn, gids).await {
             // A writer is slow. The next sweep deletes the rest.

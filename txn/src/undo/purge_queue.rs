@@ -3,10 +3,10 @@
 //! in batches.
 
 use super::driver::connect;
-use super::log_purge::{self, LogPurge};
+use super::purge_turn::{BATCH_SIZE, Backlog, Batch, purge_recent};
 use super::resume_points::ResumePoints;
 use super::setup::has_undo_tables;
-use super::{lock_bypass, lock_records, retention};
+use super::{lock_bypass, lock_records, log_purge, retention};
 use crate::Gid;
 use catalog::{Capability, ShardId, TableName};
 use futures_util::StreamExt;
@@ -46,11 +46,6 @@ const SWEEPS_PER_RETENTION: u32 = 4;
 const SWEEP_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// Age of a transaction at which the sweep deletes its undo log.
 const ABANDONED_AGE: Duration = Duration::from_secs(600);
-/// Maximum number of transactions per statement.
-const BATCH_SIZE: usize = 200;
-/// Maximum number of statements that delete the lock records of these in one purge, so that a large
-/// transaction is purged in many small ones.
-const LOCK_BATCHES_MAX: usize = 10;
 /// Maximum number of queued transactions. Recovery finds the rest.
 const QUEUED_MAX: usize = 100_000;
 
@@ -63,13 +58,6 @@ pub struct CommittedBranch {
     pub shard: ShardId,
     /// Tables that may have undo log entries of the branch.
     pub tables: Vec<TableName>,
-}
-
-/// Transactions of one shard, and the tables that any of them changed.
-#[derive(Debug, Default)]
-struct Batch {
-    gids: Vec<[u8; 16]>,
-    tables: BTreeSet<TableName>,
 }
 
 /// The purge queue of one shard. Queues are separate, so that a frozen shard does not delay the others.
@@ -238,14 +226,17 @@ impl PurgeQueue {
     }
 }
 
-/// Signals and purges the committed branches of one shard. Signals use their own connection, so that they
-/// never wait for the purge of a large transaction.
+/// Signals and purges the committed branches of one shard. Signals, recent commits and the backlog each use
+/// their own connection, so that nothing waits for the purge of a large transaction.
 struct Purger<'a> {
     queue: &'a ShardQueue,
     login: &'a dyn Fn() -> Option<Login>,
     /// Transactions whose commit has been signalled on the shard.
     signalled: RefCell<Batch>,
     has_signalled: Notify,
+    /// What the purge of recent commits hands over to that of the backlog.
+    handed_over: RefCell<Backlog>,
+    has_handed_over: Notify,
     /// Transactions whose signal can be released.
     releasable: RefCell<Vec<[u8; 16]>>,
 }
@@ -257,6 +248,8 @@ impl<'a> Purger<'a> {
             login,
             signalled: RefCell::default(),
             has_signalled: Notify::new(),
+            handed_over: RefCell::default(),
+            has_handed_over: Notify::new(),
             releasable: RefCell::default(),
         }
     }
@@ -266,7 +259,12 @@ impl<'a> Purger<'a> {
             self.queue.has_undo_log.notified().await;
             lock_bypass::driver::run(self.login).await;
         };
-        tokio::join!(self.signal_loop(), self.purge_loop(meta), bypass);
+        tokio::join!(
+            self.signal_loop(),
+            self.purge_loop(meta),
+            self.backlog_loop(),
+            bypass
+        );
     }
 
     /// Runs `work` on a cached connection, which is reused until it fails.
@@ -344,12 +342,10 @@ impl<'a> Purger<'a> {
         };
         // A writer that has taken over a lock record can restore it by ROLLBACK at any later time.
         let mut with_locks = BTreeSet::new();
-        let mut unfinished = Vec::new();
-        let mut resume_points = ResumePoints::new(lock_records::PURGE_INDEX);
         let mut conn = None;
         let mut last_success = Instant::now();
         loop {
-            if with_locks.is_empty() && unfinished.is_empty() {
+            if with_locks.is_empty() {
                 self.has_signalled.notified().await;
                 last_success = Instant::now();
             }
@@ -363,12 +359,12 @@ impl<'a> Purger<'a> {
             }
             let batch = self.signalled.take();
             with_locks.extend(&batch.gids);
-            let gids: Vec<[u8; 16]> = with_locks.iter().copied().collect();
-            let work = async |conn: &mut ServerConn| {
-                purge(conn, &gids, &mut resume_points, &batch, &mut unfinished).await
-            };
-            if let Some(still_locked) = self.with_conn(&mut conn, work).await {
-                with_locks = still_locked;
+            let mut gids = Vec::from_iter(with_locks.iter().copied());
+            let work = async |conn: &mut ServerConn| purge_recent(conn, &batch, &gids).await;
+            if let Some(left) = self.with_conn(&mut conn, work).await {
+                with_locks = left.contended;
+                gids.retain(|gid| !left.backlog.with_locks.contains(gid));
+                self.hand_over(left.backlog);
                 last_success = Instant::now();
             }
             self.queue
@@ -376,57 +372,53 @@ impl<'a> Purger<'a> {
                 .fetch_sub(batch.gids.len(), Ordering::Relaxed);
             if last_success.elapsed() > FAILING_MAX || with_locks.len() > QUEUED_MAX {
                 with_locks.clear();
-                unfinished.clear();
             }
-            resume_points.retain(|gid| with_locks.contains(gid));
-            let releasable = gids.into_iter().filter(|gid| !with_locks.contains(gid));
-            self.releasable.borrow_mut().extend(releasable);
-            self.queue.has_work.notify_one();
+            self.release_signals(gids.iter().filter(|gid| !with_locks.contains(*gid)));
         }
+    }
+
+    fn hand_over(&self, backlog: Backlog) {
+        if !backlog.is_empty() {
+            self.handed_over.borrow_mut().append(backlog);
+            self.has_handed_over.notify_one();
+        }
+    }
+
+    async fn backlog_loop(&self) {
+        let mut backlog = Backlog::default();
+        let mut resume_points = ResumePoints::new(lock_records::PURGE_INDEX);
+        let mut conn = None;
+        let mut last_success = Instant::now();
+        loop {
+            while backlog.is_empty() && self.handed_over.borrow().is_empty() {
+                conn = None;
+                self.has_handed_over.notified().await;
+                last_success = Instant::now();
+            }
+            backlog.append(self.handed_over.take());
+            let gids = backlog.with_locks.clone();
+            let work =
+                async |conn: &mut ServerConn| backlog.purge_some(conn, &mut resume_points).await;
+            if self.with_conn(&mut conn, work).await.is_some() {
+                last_success = Instant::now();
+            }
+            if last_success.elapsed() > FAILING_MAX || backlog.with_locks.len() > QUEUED_MAX {
+                backlog = Backlog::default();
+            }
+            resume_points.retain(|gid| backlog.with_locks.contains(gid));
+            self.release_signals(gids.difference(&backlog.with_locks));
+            tokio::time::sleep(PURGE_INTERVAL).await;
+        }
+    }
+
+    fn release_signals<'g>(&self, gids: impl Iterator<Item = &'g [u8; 16]>) {
+        self.releasable.borrow_mut().extend(gids);
+        self.queue.has_work.notify_one();
     }
 }
 
 fn is_reusable(conn: &ServerConn) -> bool {
     !conn.dirty && !conn.is_stale()
-}
-
-/// Deletes the undo log of the transactions in `batch`, and the lock records of those `with_locks`. Returns
-/// the transactions that still have lock records. Large logs wait in `unfinished`, whose last gets a turn.
-async fn purge(
-    conn: &mut ServerConn,
-    with_locks: &[[u8; 16]],
-    resume_points: &mut ResumePoints,
-    batch: &Batch,
-    unfinished: &mut Vec<LogPurge>,
-) -> Result<BTreeSet<[u8; 16]>, ShardError> {
-    // Each commit would wait for the disk and a replica. Any part of the work may be committed alone.
-    conn.run_write("START TRANSACTION").await?;
-    let delete = async {
-        // An error of the server means that an undo table is locked. That is left to the sweep, and must not
-        // keep rows locked.
-        if let Some(mut earlier) = unfinished.pop() {
-            match earlier.next_batch(conn).await {
-                Err(ShardError::Server { .. }) => {}
-                has_more => unfinished.extend(has_more?.then_some(earlier)),
-            }
-        }
-        for gids in batch.gids.chunks(BATCH_SIZE) {
-            match log_purge::purge_undo_log(conn, gids, &batch.tables).await {
-                Err(ShardError::Server { .. }) => {}
-                large => unfinished.extend(large?),
-            }
-        }
-        unfinished.truncate(BATCH_SIZE);
-        let mut still_locked = BTreeSet::new();
-        for gids in with_locks.chunks(BATCH_SIZE) {
-            still_locked
-                .extend(lock_records::remove(conn, gids, resume_points, LOCK_BATCHES_MAX).await?);
-        }
-        Ok(still_locked)
-    };
-    let still_locked = delete.await;
-    conn.run("COMMIT").await?;
-    still_locked
 }
 
 /// What a sweep does besides removing abandoned lock records.

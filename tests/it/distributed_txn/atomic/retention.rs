@@ -10,6 +10,7 @@ use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 /// The minimum retention time of decisions.
@@ -252,10 +253,8 @@ async fn abandoned_undo_records_are_purged(bed: &mut Testbed) {
         .await
         .unwrap();
     run(&mut open, &["COMMIT"]).await;
-    let undo_table =
-        "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_COMMENT LIKE '% bank.moves'";
-    let undo_table: String = second.query_first(undo_table).await.unwrap().unwrap();
-    let left = format!("SELECT tx FROM shardwright_sys.{undo_table} WHERE tx > 10 ORDER BY tx");
+    let undo_table = undo_table_of_moves(second).await;
+    let left = format!("SELECT tx FROM {undo_table} WHERE tx > 10 ORDER BY tx");
     // Remaining: 11 is in doubt, 13 was uncommitted during the purge, and 15 is too recent.
     assert_eq!(second.query::<u32, _>(left).await.unwrap(), [11, 13, 15]);
     let mut dba = connect(bed.cluster.port).await;
@@ -264,6 +263,57 @@ async fn abandoned_undo_records_are_purged(bed: &mut Testbed) {
         &[&format!("RESOLVE TRANSACTION '{in_doubt}' UNDO")],
     )
     .await;
+}
+
+async fn undo_table_of_moves(shard: &mut Conn) -> String {
+    let find = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
+        WHERE TABLE_COMMENT LIKE '% bank.moves'";
+    shard.query_first(find).await.unwrap().unwrap()
+}
+
+/// Inserts rows on the second shard, with an undo log. The coordinator changes nothing, so there is no
+/// provisional record, and no recovery purges the log in place of the proxy.
+async fn insert_on_participant(c: &mut Conn, keys: &[u32], numbers: RangeInclusive<u32>) {
+    let rows = Vec::from_iter(numbers.map(|tx| format!("({}, {tx})", keys[1])));
+    let all = [
+        "BEGIN",
+        &format!("DELETE FROM moves WHERE k = {} AND tx = 0", keys[0]),
+        &format!("INSERT INTO moves VALUES {}", rows.join(", ")),
+        "COMMIT",
+    ];
+    run(c, &all).await;
+}
+
+/// A schema change holds back writers while it waits for the purge of recent commits.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn purge_of_a_large_transaction_delays_no_later_purge() {
+    /// A row beyond the first batch of a purge.
+    const LAST: u32 = 11_000;
+    let mut bed = Testbed::without_relays("backlog", "compensating", 2, &[]).await;
+    let proxy = bed.proxy();
+    let mut c = log_in(proxy.port).await.unwrap();
+    transaction(&mut c, &bed.keys, 1).await.unwrap();
+    let participant = &mut bed.direct[1];
+    let undo_table = undo_table_of_moves(participant).await;
+    let gate = format!(
+        "CREATE TRIGGER shardwright_sys.gate BEFORE DELETE ON {undo_table} FOR EACH ROW \
+         DO IF(OLD.tx = {LAST}, GET_LOCK('gate', 3600), 0)"
+    );
+    run(participant, &["DO GET_LOCK('gate', 0)", &gate]).await;
+    insert_on_participant(&mut c, &bed.keys, 10..=LAST).await;
+    let at_gate = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
+    wait_for(participant, at_gate, 1).await;
+
+    insert_on_participant(&mut c, &bed.keys, 2..=2).await;
+    let entries = format!("SELECT COUNT(*) FROM {undo_table}");
+    wait_for(participant, &format!("{entries} WHERE tx = 2"), 0).await;
+
+    run(participant, &["DO RELEASE_LOCK('gate')"]).await;
+    wait_for(participant, &entries, 0).await;
+    let lock_records = "SELECT COUNT(*) FROM shardwright_sys.row_lock WHERE gid IS NOT NULL";
+    wait_for(participant, lock_records, 0).await;
+    drop((c, proxy));
+    bed.cluster.stop();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
