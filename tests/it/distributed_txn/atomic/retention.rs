@@ -6,11 +6,11 @@ use super::testbed::{FAST_RECOVERY, log_in};
 use super::{FaultAction, FaultRule, RECOVERY_TIMEOUT, Testbed, wait_for};
 use crate::distributed_txn::undo::fixture::Account;
 use crate::harness::cluster::connect;
+use crate::harness::signal::Frozen;
 use crate::harness::wait::eventually;
 use crate::schema_change::stored_objects::run;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
-use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 /// The minimum retention time of decisions.
@@ -271,28 +271,17 @@ async fn undo_table_of_moves(shard: &mut Conn) -> String {
     shard.query_first(find).await.unwrap().unwrap()
 }
 
-/// Inserts rows on the second shard, with an undo log. The coordinator changes nothing, so there is no
-/// provisional record, and no recovery purges the log in place of the proxy.
-async fn insert_on_participant(c: &mut Conn, keys: &[u32], numbers: RangeInclusive<u32>) {
-    let rows = Vec::from_iter(numbers.map(|tx| format!("({}, {tx})", keys[1])));
-    let all = [
-        "BEGIN",
-        &format!("DELETE FROM moves WHERE k = {} AND tx = 0", keys[0]),
-        &format!("INSERT INTO moves VALUES {}", rows.join(", ")),
-        "COMMIT",
-    ];
-    run(c, &all).await;
-}
-
 /// A schema change holds back writers while it waits for the purge of recent commits.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn purge_of_a_large_transaction_delays_no_later_purge() {
     /// A row beyond the first batch of a purge.
     const LAST: u32 = 11_000;
     let mut bed = Testbed::without_relays("backlog", "compensating", 2, &[]).await;
-    let proxy = bed.proxy();
+    let proxy = bed.proxy_with("recovery_delay_ms = 3600000\n");
     let mut c = log_in(proxy.port).await.unwrap();
     transaction(&mut c, &bed.keys, 1).await.unwrap();
+    // Otherwise its recovery would do the purges.
+    let other_proxy = Frozen::process(bed.cluster.pid());
     let participant = &mut bed.direct[1];
     let undo_table = undo_table_of_moves(participant).await;
     let gate = format!(
@@ -300,11 +289,18 @@ async fn purge_of_a_large_transaction_delays_no_later_purge() {
          DO IF(OLD.tx = {LAST}, GET_LOCK('gate', 3600), 0)"
     );
     run(participant, &["DO GET_LOCK('gate', 0)", &gate]).await;
-    insert_on_participant(&mut c, &bed.keys, 10..=LAST).await;
+    let rows = Vec::from_iter((10..=LAST).map(|tx| format!("({}, {tx})", bed.keys[1])));
+    let large = [
+        "BEGIN",
+        &format!("INSERT INTO moves VALUES ({}, {LAST})", bed.keys[0]),
+        &format!("INSERT INTO moves VALUES {}", rows.join(", ")),
+        "COMMIT",
+    ];
+    run(&mut c, &large).await;
     let at_gate = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'User lock'";
     wait_for(participant, at_gate, 1).await;
 
-    insert_on_participant(&mut c, &bed.keys, 2..=2).await;
+    transaction(&mut c, &bed.keys, 2).await.unwrap();
     let entries = format!("SELECT COUNT(*) FROM {undo_table}");
     wait_for(participant, &format!("{entries} WHERE tx = 2"), 0).await;
 
@@ -312,7 +308,7 @@ async fn purge_of_a_large_transaction_delays_no_later_purge() {
     wait_for(participant, &entries, 0).await;
     let lock_records = "SELECT COUNT(*) FROM shardwright_sys.row_lock WHERE gid IS NOT NULL";
     wait_for(participant, lock_records, 0).await;
-    drop((c, proxy));
+    drop((c, proxy, other_proxy));
     bed.cluster.stop();
 }
 
