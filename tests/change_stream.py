@@ -7,7 +7,6 @@ both end with the cluster's rows. `--only cases` instead runs the cases in tests
 `--only incremental` Debezium's incremental snapshots, and `--only canal` Canal.
 """
 import argparse
-import sys
 import traceback
 from pathlib import Path
 
@@ -82,8 +81,8 @@ def main():
     parser.add_argument("--only", nargs="+", default=STEPS, help="steps, `cases`, MODULE or MODULE.CASE")
     parser.add_argument("--attach", type=Path, help="use the cluster that --keep runs in this directory")
     parser.set_defaults(shards=2, proxies=2)
-    return run_on_cluster(parser, StreamCluster, run)
+    run_on_cluster(parser, StreamCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

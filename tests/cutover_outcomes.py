@@ -6,7 +6,6 @@ Fails unless exit code 0 means that the other side serves, and 1 that the job st
 import argparse
 import socket
 import subprocess
-import sys
 import threading
 import time
 from contextlib import contextmanager, suppress
@@ -129,8 +128,8 @@ def main():
     parser.add_argument("bin_dir", type=Path, help="directory with shardwright and shardctl")
     parser.add_argument("mysql_dir", type=Path, help="directory of `tests/servers/mysql.sh get`")
     parser.set_defaults(shards=2, proxies=2)
-    return run_on_cluster(parser, MySqlCluster, run)
+    run_on_cluster(parser, MySqlCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -7,7 +7,6 @@ internal tables do not level off. Failures are listed at the end. In a run of le
 retention periods are still filling, which counts as growth.
 """
 import argparse
-import sys
 import time
 from pathlib import Path
 
@@ -103,8 +102,8 @@ def main():
     parser.add_argument("--interval-minutes", type=float, default=10, help="time between two failovers")
     parser.add_argument("--output", type=Path, help="for samples and logs [default: in test-logs beside bin_dir]")
     parser.set_defaults(shards=2, proxies=2, attach=None)
-    return run_on_cluster(parser, EnduranceCluster, run)
+    run_on_cluster(parser, EnduranceCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

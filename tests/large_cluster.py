@@ -418,11 +418,11 @@ def main():
     parser.add_argument("--tables", type=int, default=2_000)
     parser.add_argument("--sharded", type=int, default=100, help="how many of the tables are sharded")
     parser.add_argument("--idle-seconds", type=int, default=30, help="duration of the idle measurement")
-    return run_on_cluster(parser, Cluster, run)
+    run_on_cluster(parser, Cluster, run)
 
 
 def run_on_cluster(parser, cluster_class, test):
-    """Runs `test` on a new cluster, cleans up, and returns the exit code."""
+    """Runs `test` on a new cluster, cleans up, and exits."""
     parser.add_argument("--port", type=int, default=26_000, help="the first port, which is a proxy's")
     parser.add_argument("--keep", action="store_true", help="wait for Ctrl-C or SIGTERM before cleaning up")
     options = parser.parse_args()
@@ -445,8 +445,11 @@ def run_on_cluster(parser, cluster_class, test):
             signal.pause()
     finally:
         cluster.stop()
-    return status
+    # A normal exit frees OpenSSL under the client threads that still reconnect, which crashes Python.
+    sys.stdout.flush()
+    sys.stderr.flush()
+    os._exit(status)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

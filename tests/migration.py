@@ -12,7 +12,6 @@ import random
 import re
 import shutil
 import subprocess
-import sys
 import threading
 import time
 from pathlib import Path
@@ -309,8 +308,8 @@ def main():
     parser.add_argument("mysql_dir", type=Path, help="directory of `tests/servers/mysql.sh get`")
     parser.add_argument("--no-replay", action="store_true", help="skip the test cluster and the replay")
     parser.set_defaults(shards=2, proxies=2)
-    return run_on_cluster(parser, MySqlCluster, run)
+    run_on_cluster(parser, MySqlCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -7,7 +7,6 @@ Fails unless no acknowledged transfer is lost, an event runs on one side, and th
 import argparse
 import json
 import re
-import sys
 import time
 from pathlib import Path
 
@@ -199,8 +198,8 @@ def main():
     parser.add_argument("bin_dir", type=Path, help="directory with shardwright and shardctl")
     parser.add_argument("mysql_dir", type=Path, help="directory of `tests/servers/mysql.sh get`")
     parser.set_defaults(shards=2, proxies=2)
-    return run_on_cluster(parser, MySqlCluster, run)
+    run_on_cluster(parser, MySqlCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -8,7 +8,6 @@ import argparse
 import itertools
 import random
 import re
-import sys
 import threading
 import time
 from contextlib import contextmanager
@@ -181,8 +180,8 @@ def main():
     parser.add_argument("--tables", type=int, default=300)
     parser.add_argument("--keys", type=int, default=400, help="the number of foreign keys")
     parser.set_defaults(shards=2, proxies=2)
-    return run_on_cluster(parser, MySqlCluster, run)
+    run_on_cluster(parser, MySqlCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

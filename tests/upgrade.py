@@ -453,8 +453,8 @@ def main():
     parser.add_argument("bin_dir", type=Path, help="directory with the new shardwright and shardctl")
     parser.add_argument("--mysql", type=Path, help="directory of `tests/servers/mysql.sh get`; else MariaDB")
     parser.set_defaults(shards=2, proxies=2, attach=None)
-    return run_on_cluster(parser, UpgradedCluster, run)
+    run_on_cluster(parser, UpgradedCluster, run)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()
