@@ -9,7 +9,6 @@ import argparse
 import json
 import secrets
 import subprocess
-import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
