@@ -243,8 +243,8 @@ async fn inject_on_three_shards(mut bed: Testbed) {
 /// Number of matching requests to let through before a fault fires.
 pub fn after(text: &str, round: u32) -> u32 {
     if text.starts_with("DELETE") {
-        // Undo logs are purged for many transactions at once.
-        round % 3
+        // Undo logs are purged for many transactions at once: after fast clients, only once on each shard.
+        round % 2
     } else {
         4 + round * 7 % 19
     }
