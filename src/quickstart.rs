@@ -6,6 +6,7 @@ mod demo;
 mod load;
 mod meta_nodes;
 mod postgres;
+mod processes;
 mod replicas;
 mod restore;
 mod scale_out;
@@ -110,7 +111,7 @@ fn running(dir: &Path) -> Option<i32> {
     text.trim()
         .parse()
         .ok()
-        .filter(|pid| servers::is_running(*pid))
+        .filter(|pid| processes::is_running(*pid))
 }
 
 /// Like `running`, but gives a process that was just killed time to exit.
@@ -142,9 +143,9 @@ fn remove(dir: &Path) -> Result<()> {
 fn stop(dir: &Path) -> Result<()> {
     match running(dir) {
         Some(pid) => {
-            servers::terminate(pid);
+            processes::terminate(pid);
             let mut retries = Backoff::fixed(Duration::from_millis(50)).within(STOP_TIMEOUT);
-            while servers::is_running(pid) {
+            while processes::is_running(pid) {
                 if !retries.wait_blocking() {
                     bail!("timed out waiting for process {pid} to exit");
                 }
@@ -202,7 +203,7 @@ fn detach(args: &QuickstartArgs, dir: &Path) -> Result<()> {
             }
             Err(_) => {
                 let log = std::fs::read_to_string(&log_path).unwrap_or_default();
-                servers::terminate(child.id() as i32);
+                processes::terminate(child.id() as i32);
                 bail!("the quickstart did not become ready\n{log}");
             }
         }

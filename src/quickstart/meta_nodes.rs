@@ -1,6 +1,6 @@
 //! Runs metadata nodes as separate processes and restarts them when they exit.
 
-use super::servers;
+use super::{processes, servers};
 use anyhow::{Result, anyhow};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -107,7 +107,7 @@ fn supervise(mut child: Child, start: impl Fn() -> Result<Child>, stopping: &Ato
     loop {
         while let Ok(None) = child.try_wait() {
             if stopping.load(Ordering::Acquire) {
-                servers::terminate(child.id() as i32);
+                processes::terminate(child.id() as i32);
                 let _ = child.wait();
                 return;
             }

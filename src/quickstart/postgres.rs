@@ -3,7 +3,7 @@
 
 use super::scale_out::{REQUEST_TIMEOUT, wait_for};
 use super::server_program;
-use super::servers::{self, free_port, is_free, pid_of, port_in, subdirectories};
+use super::servers::{free_port, has_process, is_free, port_in, subdirectories};
 use crate::cli::QuickstartArgs;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::shard::{PostgresShardRequest, ShardView};
@@ -189,7 +189,7 @@ pub(super) fn start_one(dir: &Path, name: String, print_line: fn(&str)) -> Resul
     let server = dir.join("postgres").join(&name);
     let data = server.join("data");
     let saved = port_in(&server.join("port"));
-    if let (Some(_), Some(port)) = (pid_of(&server), saved) {
+    if let Some(port) = saved.filter(|_| has_process(&server)) {
         return Ok(Server { name, port });
     }
     if !data.exists() {
@@ -244,14 +244,6 @@ fn try_start(server: &Path, port: u16, until: Instant) -> Result<bool> {
         }
     }
     Ok(false)
-}
-
-/// Asks for a fast shutdown: on SIGTERM, a server would wait for its clients.
-pub(super) fn request_stop(dir: &Path) {
-    server_dirs(dir)
-        .iter()
-        .filter_map(|server| pid_of(server))
-        .for_each(|pid| servers::signal(pid, libc::SIGINT));
 }
 
 /// Adds the servers as shards, or records their new ports.

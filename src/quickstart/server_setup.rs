@@ -8,8 +8,6 @@ use std::process::Command;
 
 /// An empty MySQL data directory. Initializing one takes many seconds, so all servers start as its copies.
 pub(super) const TEMPLATE_DIR: &str = "mysql_template";
-/// File with the PID of the shell that runs [`RESTART_LOOP`], which leads the server's process group.
-pub(super) const SUPERVISOR_FILE: &str = "supervisor_pid";
 
 /// After a clone, MySQL exits with status 16 and expects its parent to start it again. With the trap, the
 /// shell outlives a server that is shutting down.

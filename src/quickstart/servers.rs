@@ -1,8 +1,9 @@
 //! The quickstart's MariaDB or MySQL servers. Each has its own data directory, listens on loopback only, and
 //! stops with the quickstart.
 
-use super::server_program::{ServerFlavor, ServerProgram};
-use super::server_setup::{SUPERVISOR_FILE, ServerSetup};
+use super::processes::{ServerProcess, is_running};
+use super::server_program::ServerProgram;
+use super::server_setup::ServerSetup;
 use crate::cli::QUICKSTART_SERVER_PORTS_FROM;
 use anyhow::{Result, anyhow, bail};
 use std::net::{TcpListener, TcpStream};
@@ -63,43 +64,19 @@ pub(crate) struct Server {
     pub(super) number: ServerNumber,
 }
 
-/// True if a process with this id exists.
-#[allow(unsafe_code)]
-pub(crate) fn is_alive(pid: i32) -> bool {
-    // SAFETY: signal 0 only checks that the process exists; no memory is involved.
-    pid > 0 && unsafe { libc::kill(pid, 0) } == 0
-}
-
-/// Sends SIGTERM to a process.
-pub(crate) fn terminate(pid: i32) {
-    signal(pid, libc::SIGTERM);
-}
-
-#[allow(unsafe_code)]
-pub(super) fn signal(pid: i32, signal: i32) {
-    if pid > 0 {
-        // SAFETY: sending a signal involves no memory.
-        unsafe { libc::kill(pid, signal) };
-    }
-}
-
-#[allow(unsafe_code)]
-fn terminate_group(leader: i32) {
-    // SAFETY: sending a signal involves no memory.
-    unsafe { libc::killpg(leader, libc::SIGTERM) };
-}
-
 fn shard_dirs(dir: &Path) -> Vec<PathBuf> {
     subdirectories(&dir.join("shards"))
 }
 
+/// Returns the directories that contain those of the servers.
+fn parent_dirs(dir: &Path) -> [PathBuf; 3] {
+    ["shards", "replicas", "postgres"].map(|name| dir.join(name))
+}
+
 fn server_dirs(dir: &Path) -> Vec<PathBuf> {
-    [
-        shard_dirs(dir),
-        subdirectories(&dir.join("replicas")),
-        subdirectories(&dir.join("postgres")),
-    ]
-    .concat()
+    parent_dirs(dir)
+        .map(|parent| subdirectories(&parent))
+        .concat()
 }
 
 pub(super) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
@@ -109,41 +86,36 @@ pub(super) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
     out
 }
 
-pub(super) fn pid_of(shard: &Path) -> Option<i32> {
-    pid_in(shard, "pid")
+/// Returns true if a server is running or starting.
+pub(super) fn has_process(server_dir: &Path) -> bool {
+    ServerProcess::all().any(|process| process.dir == server_dir)
 }
 
-/// Returns the leader of a server's process group. That of MySQL also exists while the server restarts.
-fn leader_of(shard: &Path) -> Option<i32> {
-    pid_in(shard, SUPERVISOR_FILE).or_else(|| pid_of(shard))
-}
-
-fn pid_in(shard: &Path, file: &str) -> Option<i32> {
-    let text = std::fs::read_to_string(shard.join(file)).ok()?;
-    let pid = text.trim().parse().ok().filter(|p| is_alive(*p))?;
+/// Returns true if a running server has written its PID file.
+fn has_pid_file(server_dir: &Path) -> bool {
+    let text = std::fs::read_to_string(server_dir.join("pid")).unwrap_or_default();
+    let process = text.trim().parse().ok().and_then(ServerProcess::of);
     // The PID may have been reused by another process.
-    let command = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let command = String::from_utf8_lossy(&command).into_owned();
-    command.contains(&*shard.to_string_lossy()).then_some(pid)
+    process.is_some_and(|process| process.dir == server_dir)
 }
 
 /// Stops all servers under a directory and waits for them to exit.
 pub(crate) fn stop_all(dir: &Path) -> Result<()> {
-    super::postgres::request_stop(dir);
-    stop(&server_dirs(dir))
+    let parents = parent_dirs(dir);
+    stop(|server_dir| {
+        parents
+            .iter()
+            .any(|parent| server_dir.parent() == Some(parent))
+    })
 }
 
-fn stop(shards: &[PathBuf]) -> Result<()> {
-    let pids: Vec<_> = shards.iter().filter_map(|d| leader_of(d)).collect();
-    for shard in shards {
-        if let Some(supervisor) = pid_in(shard, SUPERVISOR_FILE) {
-            terminate_group(supervisor);
-        } else if let Some(pid) = pid_of(shard) {
-            terminate(pid);
-        }
-    }
+/// Stops the servers whose directory is selected, and waits for them to exit.
+fn stop(is_selected: impl Fn(&Path) -> bool) -> Result<()> {
+    let processes =
+        Vec::from_iter(ServerProcess::all().filter(|process| is_selected(&process.dir)));
+    processes.iter().for_each(ServerProcess::request_stop);
     let mut retries = Backoff::fixed(Duration::from_millis(20)).within(STOP_TIMEOUT);
-    for pid in pids {
+    for ServerProcess { pid, .. } in processes {
         while is_running(pid) {
             if !retries.wait_blocking() {
                 bail!("timed out waiting for the shard server with PID {pid} to exit");
@@ -156,21 +128,8 @@ fn stop(shards: &[PathBuf]) -> Result<()> {
 /// Stops a server that was not added as a shard, and removes its directory.
 pub(crate) fn discard(dir: &Path, name: &str) -> Result<()> {
     let shard_dir = dir.join("shards").join(name);
-    stop(std::slice::from_ref(&shard_dir))?;
+    stop(|server_dir| server_dir == shard_dir)?;
     std::fs::remove_dir_all(&shard_dir).map_err(|e| anyhow!("{}: {e}", shard_dir.display()))
-}
-
-/// Returns true if the process exists and is not just a zombie.
-pub(crate) fn is_running(pid: i32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let state = stat
-        .rsplit(')')
-        .next()
-        .and_then(|s| s.trim().chars().next());
-    // The main thread is already a zombie while other threads, which hold the files and locks, are still
-    // exiting.
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).map_or(0, Iterator::count);
-    is_alive(pid) && (!matches!(state, Some('Z') | None) || threads > 1)
 }
 
 /// Options that users may not override: a server's locations and who can reach it.
@@ -266,7 +225,7 @@ fn start_one(
     let data = shard_dir.join("data");
     let port_file = shard_dir.join("port");
     let saved = port_in(&port_file);
-    if let (Some(_), Some(port)) = (leader_of(&shard_dir), saved) {
+    if let Some(port) = saved.filter(|_| has_process(&shard_dir)) {
         print_line(&format!("{label} is running on port {port}"));
         return Ok((Server { name, port, number }, None));
     }
@@ -299,9 +258,6 @@ fn start_one(
         .process_group(0)
         .spawn()
         .map_err(|e| anyhow!("{}: {e}", program.path.display()))?;
-    if program.flavor == ServerFlavor::MySql {
-        std::fs::write(shard_dir.join(SUPERVISOR_FILE), child.id().to_string())?;
-    }
     Ok((Server { name, port, number }, Some(child)))
 }
 
@@ -334,7 +290,7 @@ fn wait_for(server: &Server, mut child: Option<&mut Child>, dir: &Path) -> Resul
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], server.port));
     let shard_dir = server.number.dir(dir);
     // The PID file is written after the port is bound, so without it the listener is some other server.
-    while pid_of(&shard_dir).is_none()
+    while !has_pid_file(&shard_dir)
         || TcpStream::connect_timeout(&address, Duration::from_millis(500)).is_err()
     {
         let ended = child

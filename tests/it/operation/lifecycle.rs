@@ -3,6 +3,7 @@
 
 use crate::client_protocol::malformed_packets::Raw;
 use crate::distributed_txn::atomic::testbed::{Testbed, log_in};
+use crate::fault::shard_crash::ShardProcess;
 use crate::harness::binaries::SHARDWRIGHT;
 use crate::harness::cluster::{
     Cluster, cached_install_env, connect, connect_as, error_of, plain, shared,
@@ -297,4 +298,19 @@ async fn the_quickstart_survives_a_closed_output() {
         (started, demo, quickstart("--stop")),
         (Some(0), Some(true), Some(0))
     );
+}
+
+#[test]
+fn the_quickstart_stops_servers_whose_files_are_missing() {
+    let cluster = Cluster::start("missing-files", 2, &[]);
+    let servers = ["s1", "s2"].map(|shard| ShardProcess::of(&cluster, shard));
+    // A server that is still starting has no PID file either.
+    std::fs::remove_file(cluster.dir.join("shards/s1/pid")).unwrap();
+    std::fs::remove_dir_all(cluster.dir.join("shards/s2")).unwrap();
+    cluster.stop();
+    let survivors = Vec::from_iter(servers.iter().filter(|server| server.is_alive()));
+    for server in &survivors {
+        signal("-9", server.pid);
+    }
+    assert_eq!(survivors.len(), 0);
 }
