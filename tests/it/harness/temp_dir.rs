@@ -1,7 +1,7 @@
 //! Temporary directories for tests. They are in memory if there is room, because DDL on disk is several times
 //! slower. Crash tests are unaffected: writes of a killed process survive in both places.
 
-use std::fs::Permissions;
+use std::fs::{File, Permissions};
 use std::ops::Deref;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
@@ -46,12 +46,15 @@ pub fn run_dir() -> &'static Path {
         sweep(&all);
         let path = all.join(std::process::id().to_string());
         std::fs::create_dir_all(&path).unwrap();
+        // The remover keeps the lock, which protects the servers that are still stopping from `sweep`.
+        let locked = File::open(&path).unwrap();
+        locked.lock().unwrap();
         let remover = Command::new("sh")
             .args(["-c", REMOVER])
             .env("RUN", &path)
             .env("FAILED", FAILED)
             .stdin(Stdio::piped())
-            .stdout(Stdio::null())
+            .stdout(locked)
             .stderr(Stdio::null())
             .process_group(0)
             .spawn();
@@ -85,7 +88,8 @@ fn free_mib(dir: &str) -> Option<u64> {
 fn sweep(all: &Path) {
     for entry in std::fs::read_dir(all).into_iter().flatten().flatten() {
         let pid = entry.file_name().to_string_lossy().parse::<u32>();
-        if pid.is_ok_and(|pid| !Path::new(&format!("/proc/{pid}")).exists()) {
+        let has_exited = pid.is_ok_and(|pid| !Path::new(&format!("/proc/{pid}")).exists());
+        if has_exited && File::open(entry.path()).is_ok_and(|dir| dir.try_lock().is_ok()) {
             let _ = std::fs::remove_dir_all(entry.path());
         }
     }
