@@ -1,9 +1,10 @@
 //! The quickstart's PostgreSQL servers, set up as the manual asks: SCRAM, and a management account that is no
 //! superuser.
 
+use super::processes::has_process;
 use super::scale_out::{REQUEST_TIMEOUT, wait_for};
 use super::server_program;
-use super::servers::{free_port, has_process, is_free, port_in, subdirectories};
+use super::servers::{free_port, is_free, port_in, subdirectories};
 use crate::cli::QuickstartArgs;
 use admin_types::command::{AdminCommand, CommandRequest, CommandResponse};
 use admin_types::shard::{PostgresShardRequest, ShardView};

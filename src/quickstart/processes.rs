@@ -23,7 +23,7 @@ impl ServerProcess {
     }
 
     /// Returns `None` if there is no such process, or if it is not a server.
-    pub(super) fn of(pid: i32) -> Option<ServerProcess> {
+    fn of(pid: i32) -> Option<ServerProcess> {
         let command_line = std::fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
         let mut words = command_line.split('\0');
         let is_postgres = Path::new(words.next()?).ends_with("postgres");
@@ -46,13 +46,26 @@ impl ServerProcess {
         if self.is_postgres {
             // A fast shutdown: on SIGTERM, it would wait for its clients.
             signal(self.pid, libc::SIGINT);
-        } else if matches!(self.dir.join("data").try_exists(), Ok(false)) {
-            // Without its files, a server may never finish a shutdown, and it has nothing to save.
-            signal_with_group(self.pid, libc::SIGKILL);
-        } else {
+        } else if has_pid_file(&self.dir) {
             signal_with_group(self.pid, libc::SIGTERM);
+        } else {
+            // SIGTERM can hang a server that is starting or has lost its files. Neither has anything to save.
+            signal_with_group(self.pid, libc::SIGKILL);
         }
     }
+}
+
+/// Returns true if a server is running or starting.
+pub(super) fn has_process(server_dir: &Path) -> bool {
+    ServerProcess::all().any(|process| process.dir == server_dir)
+}
+
+/// Returns true if a running server has written its PID file.
+pub(super) fn has_pid_file(server_dir: &Path) -> bool {
+    let text = std::fs::read_to_string(server_dir.join("pid")).unwrap_or_default();
+    let process = text.trim().parse().ok().and_then(ServerProcess::of);
+    // The PID may have been reused by another process.
+    process.is_some_and(|process| process.dir == server_dir)
 }
 
 /// Returns the number of PID namespaces in which a process is visible. `process` is its name in `/proc`.

@@ -1,7 +1,7 @@
 //! The quickstart's MariaDB or MySQL servers. Each has its own data directory, listens on loopback only, and
 //! stops with the quickstart.
 
-use super::processes::{ServerProcess, is_running};
+use super::processes::{ServerProcess, has_pid_file, has_process, is_running};
 use super::server_program::ServerProgram;
 use super::server_setup::ServerSetup;
 use crate::cli::QUICKSTART_SERVER_PORTS_FROM;
@@ -84,19 +84,6 @@ pub(super) fn subdirectories(dir: &Path) -> Vec<PathBuf> {
     let mut out: Vec<_> = entries.map(|e| e.path()).filter(|p| p.is_dir()).collect();
     out.sort();
     out
-}
-
-/// Returns true if a server is running or starting.
-pub(super) fn has_process(server_dir: &Path) -> bool {
-    ServerProcess::all().any(|process| process.dir == server_dir)
-}
-
-/// Returns true if a running server has written its PID file.
-fn has_pid_file(server_dir: &Path) -> bool {
-    let text = std::fs::read_to_string(server_dir.join("pid")).unwrap_or_default();
-    let process = text.trim().parse().ok().and_then(ServerProcess::of);
-    // The PID may have been reused by another process.
-    process.is_some_and(|process| process.dir == server_dir)
 }
 
 /// Stops all servers under a directory and waits for them to exit.
